@@ -75,34 +75,31 @@ export class RemoteServer {
    * Waits while `/health` says `starting` or `joining`, because a server that is joining lists only the counters that it
    * has received so far. Calls `onWait` before each pause, and rejects if the time for retries runs out.
    *
-   * Any other answer, or none, ends the wait: proxies can hide `/health`, and a server whose disk has failed can still
-   * list its counters. `isOut` is true if the server says that it is out of its cluster.
+   * Any other answer ends the wait: proxies can hide `/health`, and a server whose disk has failed can still list its
+   * counters. A request without a response neither begins the wait nor ends it, so the wait outlasts a restart of the
+   * server. `isOut` is true if the server says that it is out of its cluster.
    */
   async untilStarted(onWait: (status: string) => void): Promise<{ readonly isOut: boolean }> {
     const { url, clock, random } = this.#options;
     const timeoutMs = RETRY_TIMEOUT_MS.failing;
     const untilMs = clock.nowMs() + timeoutMs;
+    let status: string | undefined;
     for (let failures = 0; ; failures++) {
-      const status = await this.#unhealthyStatus();
+      const response = await this.#send('/health', '', HEALTH_LIMITS).catch(() => undefined);
+      // A proxy that answers in place of the server may then drop the connection. The listing must not reuse that
+      // connection, because its failure would be taken for a wrong URL.
+      this.#agent.destroy();
+      if (response !== undefined)
+        status = response.status === 503 ? decoded(response, Health)?.status : undefined;
       if (status !== 'starting' && status !== 'joining') return { isOut: status === 'out' };
       const waitMs = backoffMs(random, failures, BACKOFF);
       if (clock.nowMs() + waitMs > untilMs)
         throw new Error(
-          `${url.host} is still ${status} after ${timeoutMs / 1000} s: try again when its /health says ok`,
+          `${url.host} has not finished ${status} after ${timeoutMs / 1000} s: try again when its /health says ok`,
         );
       onWait(status);
       await pause(clock, waitMs);
     }
-  }
-
-  /** Resolves with the field `status` if `/health` answers with 503, and with undefined after any other answer or none. */
-  async #unhealthyStatus(): Promise<string | undefined> {
-    const response = await this.#send('/health', '', HEALTH_LIMITS).catch(() => undefined);
-    const health = response && decoded(response, Health);
-    // A proxy that answers in place of the server may then drop the connection. The next request must not reuse that
-    // connection, because its failure would be taken for a wrong URL.
-    if (health === undefined) this.#agent.destroy();
-    return response?.status === 503 ? health?.status : undefined;
   }
 
   /** Yields the counters with a prefix, page by page, in the order of their keys. */

@@ -27,11 +27,11 @@ function exportFrom(address: string, { format = 'csv', setUp = '' } = {}) {
 
 const says = (status: string): Fate => [503, JSON.stringify({ status })];
 
-/** Starts a proxy that answers one health check with each of the statuses. Until then, it lists no counters. */
-async function readyAfter(...statuses: string[]): Promise<string> {
+/** Starts a proxy that gives each of the answers to one health check. Until then, it lists no counters. */
+async function readyAfter(...answers: Fate[]): Promise<string> {
   const proxy = await Proxy.open(server.port, ({ path }) => {
-    if (statuses.length === 0) return 'whole';
-    return path === '/health' ? says(statuses.shift() ?? '') : [200, '{"counters":[],"next_cursor":null}'];
+    if (answers.length === 0) return 'whole';
+    return path === '/health' ? (answers.shift() ?? 'whole') : [200, '{"counters":[],"next_cursor":null}'];
   });
   return proxy.address;
 }
@@ -52,11 +52,23 @@ function fakeServer(onHealth: RequestListener): Promise<string> {
 
 describe.each(['starting', 'joining'])('while the server is %s, an export', (status) => {
   test('waits without a message, and then has all counters', async () => {
-    expect(await exportFrom(await readyAfter(status, status))).toEqual(COMPLETE);
+    expect(await exportFrom(await readyAfter(says(status), says(status)))).toEqual(COMPLETE);
+  });
+
+  test('keeps waiting if the server stops responding, as during a restart', async () => {
+    expect(await exportFrom(await readyAfter(says(status), 'no request', says('joining')))).toEqual(COMPLETE);
+  });
+
+  test('stops waiting if the disk fails', async () => {
+    let checks = 0;
+    const address = await fakeServer((_, response) => {
+      response.writeHead(503).end(JSON.stringify({ status: checks++ === 0 ? status : 'read-only' }));
+    });
+    expect(await exportFrom(address)).toEqual(COMPLETE);
   });
 
   test('says on a terminal what it waits for, and then erases that line', async () => {
-    const address = await readyAfter(status);
+    const address = await readyAfter(says(status));
     expect(await exportFrom(address, { setUp: 'process.stderr.isTTY = true' })).toEqual({
       ...COMPLETE,
       stderr: `\r\x1b[Kexport: waiting while the server is ${status}\r\x1b[K`,
@@ -70,7 +82,7 @@ describe.each(['starting', 'joining'])('while the server is %s, an export', (sta
       expect(await exportFrom(await withHealth(says(status)), { format, setUp })).toEqual({
         status: 1,
         stdout: '',
-        stderr: expect.stringMatching(`^g-counter-server: \\S+ is still ${status} after 60 s.*\n$`),
+        stderr: expect.stringMatching(`^g-counter-server: \\S+ has not finished ${status} after 60 s.*\n$`),
       });
     },
   );
@@ -87,7 +99,7 @@ describe.each(['starting', 'joining'])('while the server is %s, an export', (sta
     };
     const url = new URL(`http://${await withHealth(says(status))}`);
     const remote = new RemoteServer({ url, token: undefined, clock, random: systemRandom });
-    await expect(remote.untilStarted(() => void waits++)).rejects.toThrow(`is still ${status}`);
+    await expect(remote.untilStarted(() => void waits++)).rejects.toThrow(`has not finished ${status}`);
     expect(nowMs).toBeGreaterThanOrEqual(58_000);
     expect(nowMs).toBeLessThanOrEqual(60_000);
     expect(waits).toBeLessThan(200);
@@ -131,9 +143,9 @@ describe('an export is complete and silent if /health', () => {
     expect(await exportFrom(await fakeServer(() => {}))).toEqual(COMPLETE);
   });
 
-  test('is refused by a proxy that then drops the connection without notice', async () => {
+  test('is answered by a proxy that then drops the connection without notice', async () => {
     const address = await fakeServer(({ socket }, response) => {
-      response.writeHead(403).end();
+      response.end('{"status":"ok"}');
       socket.prependListener('data', () => socket.destroy());
     });
     expect(await exportFrom(address)).toEqual(COMPLETE);
