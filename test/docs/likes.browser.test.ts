@@ -70,7 +70,15 @@ const foreignPages = {
     '<title>',
     `<meta http-equiv="Content-Security-Policy" content="${policyOfRecipe()}"><title>`,
   ),
-  '/many': SCRIPT + MANY.map(buttonOf).join(''),
+  // The forms appear one by one, but within a single task. The parser of a busy browser could instead pause for longer
+  // than likes.js gathers forms, and each such pause would add a request.
+  '/many': `${SCRIPT}<template>${MANY.map(buttonOf).join('')}</template><main></main>
+    <script type="module">
+      for (const form of document.querySelector('template').content.querySelectorAll('form')) {
+        document.querySelector('main').append(form);
+        await Promise.resolve();
+      }
+    </script>`,
   ...Object.fromEntries(VIEWED.map(([path]) => [path, viewedPage])),
 };
 
