@@ -17,14 +17,31 @@ export const quoted = (line: string): string =>
 const TRAILER = /^(?:exit status \d|npm (?:error|ERR!)|Bun v\d|error: script ")/;
 
 /**
- * Quotes the line of stderr that is most likely to say why a node exited: the last line that names an error, or else
- * the last line that is not indented like a stack frame. Returns undefined if no node exited, or it wrote no such line.
+ * Returns the line of stderr that is most likely to say why a node exited: the last line that names an error, or else
+ * the last line that is not indented like a stack frame.
  */
+function reasonLineIn(stderr: readonly string[]): string | undefined {
+  const own = stderr.filter((each) => !TRAILER.test(each));
+  return lastReason(own) ?? own.findLast((each) => /^\S/.test(each));
+}
+
+/** Quotes the line of stderr that says why a node exited. Returns undefined if none exited, or it wrote no such line. */
 export function exitReason({ stopped }: Pick<Trace, 'stopped'>): string | undefined {
-  if (stopped?.kind !== 'exit') return undefined;
-  const own = stopped.stderr.filter((each) => !TRAILER.test(each));
-  const line = lastReason(own) ?? own.findLast((each) => /^\S/.test(each));
+  const line = stopped?.kind === 'exit' ? reasonLineIn(stopped.stderr) : undefined;
   return line === undefined ? undefined : quoted(line);
+}
+
+/**
+ * Replaces `exitReason` where the user sees nothing else of stderr. Rust prints the message of a panic on the line after
+ * its location, so this function quotes both lines.
+ */
+export function fullExitReason({ stopped }: Pick<Trace, 'stopped'>): string | undefined {
+  const stderr = stopped?.kind === 'exit' ? stopped.stderr : [];
+  const line = reasonLineIn(stderr);
+  if (line === undefined) return undefined;
+  const next = stderr[stderr.lastIndexOf(line) + 1] ?? '';
+  // After a long backtrace, the excerpt of stderr continues with an indented frame instead of the message.
+  return quoted(/ panicked at .*:$/.test(line) && /^\S/.test(next) ? `${line} ${next}` : line);
 }
 
 /**

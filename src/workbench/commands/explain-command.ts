@@ -13,7 +13,6 @@ import { explain, type Explained } from '../explain/explain.ts';
 import { isDirectory, isFile, isProgram } from '../hosts/files.ts';
 import { programHosts } from '../hosts/program-hosts.ts';
 import { stepsHelp } from '../run/plan.ts';
-import { skippedNotes } from './explain-exits.ts';
 import {
   asJson,
   asJUnit,
@@ -24,6 +23,7 @@ import {
   type NamedResult,
   render,
 } from './explain-output.ts';
+import { skippedInShort } from './explain-skipped.ts';
 import { challengeFlag, maelstromFlags, maelstromOptions } from './maelstrom-flags.ts';
 import { isScriptFor } from './node-arguments.ts';
 import { type Command, commandFrom, howToBuild, StartError, withCommandApart } from './program.ts';
@@ -125,7 +125,7 @@ export async function explainCommand(args: string[], stop: AbortSignal): Promise
       onJudged: (each) => print(render(named(each), plan !== undefined, printed), named(each)),
     }).finally(() => progress.end());
     all.push(...results.map(named));
-    if (json) for (const note of results.flatMap(skippedNotes)) console.error(`${program} ${note}.`);
+    if (json) for (const note of results.flatMap(skippedInShort)) console.error(`${program} ${note}.`);
     if (!json && programs.length > 1)
       console.log(`${program}: ${results.map(named).map(inShort).join('; ')}`);
   }

@@ -8,7 +8,7 @@ import type { Counterexample } from '../explain/counterexample.ts';
 import type { Explained } from '../explain/explain.ts';
 import type { PlannedExit } from '../run/planned-run.ts';
 import type { ExitStop } from '../run/trace.ts';
-import { counted, listed, shownInFull, shownUpTo } from '../run/words.ts';
+import { counted, shownInFull, shownUpTo } from '../run/words.ts';
 
 /** One of several exits that are alike, and their number. It is the first exit in a plan, if there is one. */
 export type ExitGroup = PlannedExit & { readonly count: number };
@@ -69,13 +69,3 @@ export function exitParagraphs(groups: readonly ExitGroup[]): string[][] {
   const rest = groups.length - quoted.length;
   return rest === 0 ? quoted : [...quoted, [`--json lists ${counted(rest, 'more exit')}.`]];
 }
-
-/** Returns a note for each skipped challenge, because the exits could be real crashes. The caller adds the subject. */
-export const skippedNotes = ({ skipped = [] }: Explained): string[] =>
-  skipped.map(
-    ({ name, requests }) =>
-      `exited at the requests ${listed(requests)}, so challenge ${name} is not judged unless you add --challenge ${name}`,
-  );
-
-export const skippedParagraphs = (explained: Explained): string[][] =>
-  skippedNotes(explained).map((note) => wrap(`The program ${note}.`, ''));

@@ -24,14 +24,8 @@ import { standalone } from '../report/svg.ts';
 import { isBurst, isLong, type Plan } from '../run/plan.ts';
 import type { Trace } from '../run/trace.ts';
 import { counted, listed, shownInFull } from '../run/words.ts';
-import {
-  exitParagraphs,
-  exitsBeside,
-  haveSameExit,
-  skippedNotes,
-  skippedParagraphs,
-  whereItExited,
-} from './explain-exits.ts';
+import { exitParagraphs, exitsBeside, haveSameExit, whereItExited } from './explain-exits.ts';
+import { skippedInShort, skippedLines } from './explain-skipped.ts';
 import { causeLines, lossLines, tableLines } from './run-output.ts';
 import { reach } from './started-as.ts';
 
@@ -116,7 +110,7 @@ export function render(explained: NamedResult, isOnePlan: boolean, previous?: Na
     leftOut === 0 || explained.solved === undefined ? [] : wrap(slow, ''),
     isOnePlan ? [] : fullRunLines(explained),
     isOnePlan ? [] : nextLines(explained, failure),
-    ...skippedParagraphs(explained),
+    skippedLines(explained),
   ];
   return paragraphs.flatMap((lines) => (lines.join('') === '' ? [] : ['', ...lines])).slice(1);
 }
@@ -271,7 +265,7 @@ export const inShort = (explained: NamedResult): string =>
   [
     verdictInShort(explained),
     ...otherExitInShort(explained, failureOf(explained)).map((exit) => `warning: ${exit}`),
-    ...skippedNotes(explained),
+    ...skippedInShort(explained),
   ].join('; ');
 
 function verdictInShort(explained: NamedResult): string {
@@ -349,7 +343,7 @@ export function asJUnit(all: readonly NamedResult[]): string {
   };
   const stderrOf = (explained: NamedResult): string => {
     const exits = exitsBeside(explained, [explained.solved ? undefined : failureOf(explained)]);
-    const lines = [...exitParagraphs(exits), ...skippedParagraphs(explained)].flat();
+    const lines = [...exitParagraphs(exits), skippedLines(explained)].flat();
     return lines.length === 0 ? '' : `<system-err>${escapeXml(lines.join('\n'))}</system-err>`;
   };
   const cases = all.map(

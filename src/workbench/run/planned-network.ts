@@ -52,6 +52,7 @@ interface PlannedNetworkOptions {
   readonly nodes: number;
   /** Whether the nodes sent messages to each other endlessly in an earlier run of the same program. */
   readonly wasEndless: boolean;
+  readonly onSend: ((message: Message) => void) | undefined;
   readonly onDelivery: (delivery: Delivery) => void;
 }
 
@@ -92,7 +93,7 @@ export class PlannedNetwork extends Network {
   readonly #hops = new Map<string, number>();
 
   constructor(options: PlannedNetworkOptions) {
-    const { clock, hosting, onDelivery } = options;
+    const { clock, hosting, onSend, onDelivery } = options;
     super({
       model: 'ideal',
       clock,
@@ -100,6 +101,7 @@ export class PlannedNetwork extends Network {
       latencyMs: () => (this.#loadLatencyMs?.() ?? 0) + (hosting.realClock === undefined ? LATENCY_MS : 0),
       copiesMs: (latencyMs, message) => this.#copiesMs(latencyMs, message),
       isBlocked: (src, dest) => this.#isBlocked(src, dest),
+      onSend,
       onDelivery,
     });
     this.#options = options;

@@ -131,6 +131,8 @@ export interface PlanOptions {
   readonly onWait?: OnWait | undefined;
   /** Called when a node exits by itself, even if the run is interrupted or the trace ends before that. */
   readonly onExit?: ((exit: PlannedExit) => void) | undefined;
+  /** Called for each message as it is sent. The trace lacks a message that is still on its way when the run ends. */
+  readonly onSend?: (message: Message) => void;
   /** Runs with a higher priority start their processes first. */
   readonly priority?: number;
 }
@@ -193,6 +195,7 @@ class PlannedRun {
       hosting,
       wasEndless: options.wasEndless ?? false,
       nodes: nodeIds.length,
+      onSend: options.onSend,
       onDelivery: (delivery) => this.#recorder.message(delivery),
     });
     this.#nodes = new Nodes({

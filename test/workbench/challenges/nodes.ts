@@ -29,9 +29,9 @@ export type Node = (ports: Ports) => Handle;
 
 let starts = 0;
 
-/** Hosts a node in memory. */
+/** Hosts a node in memory. The host answers `init` for the node, and `topology` unless `passesTopology` is set. */
 export const hosted =
-  (create: Node): HostsOn =>
+  (create: Node, { passesTopology = false } = {}): HostsOn =>
   (clock) => ({
     hasTimers: true,
     startHost(node, { onMessage, onEnd }) {
@@ -60,7 +60,7 @@ export const hosted =
           if (of !== undefined) return;
           const others = [Object(body['node_ids'])].flat().filter((other) => other !== node);
           if (type === 'init') handle = create({ node, others, start, clock, tell, ask });
-          const isSetUp = type === 'init' || type === 'topology';
+          const isSetUp = type === 'init' || (type === 'topology' && !passesTopology);
           const answered = async (): Promise<Body | undefined> =>
             isSetUp ? { type: `${type}_ok` } : handle(body, src);
           void answered().then(

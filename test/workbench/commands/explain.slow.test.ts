@@ -320,23 +320,24 @@ if body["type"] == "echo": return {"type": "echo_ok", "echo": body["echo"]}`,
   );
   const note =
     'exited at the requests send and poll, so challenge 5 is not judged unless you add --challenge 5';
+  const reason = 'stderr at send: “unexpected message”';
 
-  test('passes, with one sentence about those exits in the output and in JUnit XML', async () => {
+  test('passes, with one note about those exits and their reason in the output and in JUnit XML', async () => {
     const { status, stdout } = await explain(path, '--junit', 'one-enum.xml');
     expect(status).toBe(0);
     for (const text of [stdout, readFileSync(join(directory.path, 'one-enum.xml'), 'utf8')])
-      expect(text.replaceAll('\n', ' ').split(`The program ${note}.`)).toHaveLength(2);
+      expect(text.replaceAll(/\s+/g, ' ').split(`The program ${note}. ${reason}`)).toHaveLength(2);
   });
 
-  test('gets the sentence on stderr with --json', async () => {
+  test('gets the note on stderr with --json', async () => {
     const { status, stdout, stderr } = await explain(path, '--json');
     expect([status, parseJson(stdout)]).toMatchObject([0, [{ solved: '1' }]]);
-    expect(stderr).toContain(`one-enum/echo ${note}.\n`);
+    expect(stderr).toContain(`one-enum/echo ${note}; ${reason}.\n`);
   });
 
-  test('gets the sentence in its line for a folder', async () => {
+  test('gets the note in its line for a folder', async () => {
     symlinkSync(crashing, join(path, '../other'));
-    expect((await explain('one-enum')).stdout).toContain(`one-enum/echo: solves 1; ${note}\n`);
+    expect((await explain('one-enum')).stdout).toContain(`one-enum/echo: solves 1; ${note}; ${reason}\n`);
   });
 
   test('fails with --challenge 5', async () => {

@@ -1,12 +1,15 @@
 /** `recognise` detects each challenge that a program implements, however the program treats unknown requests. */
 import { describe, expect, test, vi } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
+import { skippedInShort } from '../../../src/workbench/commands/explain-skipped.ts';
 import { recognise } from '../../../src/workbench/explain/recognise.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
-import { hosted, type Node } from '../challenges/nodes.ts';
+import { hosted, type Node, type Ports } from '../challenges/nodes.ts';
 
 /** The fields of the reply to each type of request. A handler returns `undefined` to leave a request unanswered. */
 type Handlers = Readonly<Record<string, (body: Body, kept: unknown[]) => Body | undefined>>;
+/** A handler that can also send messages and set timers. */
+type Sender = (body: Body, kept: unknown[], ports: Ports) => Body | undefined;
 
 const otherwise: Readonly<Record<string, (body: Body) => Body | undefined>> = {
   'is silent': () => undefined,
@@ -57,22 +60,31 @@ const programs: readonly (readonly [what: string, handlers: Handlers, expected: 
   ],
 ];
 
-/** Resolves with the first stage of each challenge to judge, and with the requests of each skipped challenge. */
-async function recognised(handlers: Handlers, unknown: (body: Body) => Body | undefined) {
-  const node: Node = () => {
+/**
+ * Resolves with the first stage of each challenge to judge, the skipped challenges, and the note about them if there is
+ * one. The program answers `topology` unless it has a handler for that, and runs the handler `init` when it starts.
+ */
+async function recognised(
+  handlers: Readonly<Record<string, Sender>>,
+  unknown: (body: Body) => Body | undefined,
+) {
+  const node: Node = (ports) => {
     const kept: unknown[] = [];
+    handlers['init']?.({}, kept, ports);
     return (body) => {
       const handle = handlers[String(body['type'])];
       if (handle === undefined) return unknown(body);
-      const fields = handle(body, kept);
-      return fields && { ...fields, type: `${String(body['type'])}_ok` };
+      const fields = handle(body, kept, ports);
+      return fields && { type: `${String(body['type'])}_ok`, ...fields };
     };
   };
-  const known = await recognise({ hostsOn: hosted(node) }, new AbortController().signal);
+  const hostsOn = hosted(node, { passesTopology: 'topology' in handlers });
+  const known = await recognise({ hostsOn }, new AbortController().signal);
   return {
     judged:
       known.kind === 'other' ? known.workload : known.challenges.map(([first]) => first?.name).join(' '),
-    skipped: (known.skipped ?? []).map(({ name, requests }) => `${name}: ${requests.join(' ')}`),
+    skipped: (known.skipped ?? []).map(({ name }) => name),
+    note: skippedInShort(known)[0],
   };
 }
 
@@ -88,16 +100,14 @@ describe.each(Object.entries(otherwise))(
 function exits(): never {
   throw new Error('unexpected message');
 }
+function exitsWithNoHandler(): never {
+  throw new Error('No handler');
+}
+const ignores = () => undefined;
+const declines = () => ({ type: 'error', code: 10 });
+const cannotDecode = () => ({ type: 'error', code: 12 });
+const acknowledges = ({ type }: Body) => ({ type: `${String(type)}_ok` });
 const exitsAtLog: Handlers = { send: exits, poll: exits };
-
-describe.each(Object.entries(otherwise))('if a program %s at an unknown request,', (_, unknown) => {
-  test('a challenge is skipped if the program exits at all its requests, and has results for another', async () => {
-    expect(await recognised({ ...counter, ...exitsAtLog }, unknown)).toEqual({
-      judged: '4',
-      skipped: ['5: send poll'],
-    });
-  });
-});
 
 test("a program's only challenge is judged although the program exits at all its requests", async () => {
   // `hosted` acknowledges topology, so the program would look like a broadcast if it did not acknowledge other types too.
@@ -105,34 +115,208 @@ test("a program's only challenge is judged although the program exits at all its
   expect(result).toEqual({ judged: '5a', skipped: [] });
 });
 
-describe('for a program that has results for one challenge,', () => {
-  const notSupported = () => ({ type: 'error', code: 10 });
+describe('if a program has results for one challenge, another challenge', () => {
+  const [judged, skipped] = [
+    { judged: '1 5a', skipped: [] },
+    { judged: '1', skipped: ['5'] },
+  ];
+  const reactions = { exits, ignores, declines };
+  const others = { exits, ignores, cannotDecode, acknowledges };
+  const pairs = Object.entries(reactions).flatMap(([name, reaction]) =>
+    Object.entries(others)
+      .filter(([, unknown]) => unknown !== reaction)
+      .map(([unknownName, unknown]) => ({ name, unknownName, reaction, unknown })),
+  );
 
-  test.each<[string, Handlers, string]>([
-    ['answers the first request', { send: () => ({}), poll: exits }, '1 5a'],
-    ['answers the last request', { send: exits, poll: () => ({}) }, '1 5a'],
-    ['hangs at the first request', { send: () => undefined, poll: exits }, '1 5a'],
-    ['hangs at the last request', { send: exits, poll: () => undefined }, '1 5a'],
-    ['only answers topology', { broadcast: exits, read: exits }, '3a 1'],
-  ])(
-    'another challenge is judged if the program %s, and exits at the others',
-    async (_, handlers, judged) => {
-      expect(await recognised({ ...echo, ...handlers }, notSupported)).toEqual({
-        judged,
-        skipped: [],
+  test.each(pairs)(
+    'is skipped if the program only $name at its requests, and $unknownName at an unknown one',
+    async ({ reaction, unknown }) => {
+      expect(await recognised({ ...echo, send: reaction, poll: reaction }, unknown)).toMatchObject(skipped);
+    },
+  );
+
+  test.each([exits, ignores, declines])(
+    'gets no note if the program treats its requests like an unknown one (%o)',
+    async (unknown) => {
+      expect(await recognised(counter, unknown)).toEqual({ judged: '4', skipped: [] });
+    },
+  );
+
+  describe('is judged if the program answers one of its requests', () => {
+    test.each<[string, Handlers]>([
+      ['the first', { send: () => ({}), poll: exits }],
+      ['the last', { send: exits, poll: () => ({}) }],
+      ['with an error other than 10', { send: () => ({ type: 'error', code: 13 }), poll: declines }],
+    ])('%s', async (_, handlers) => {
+      expect(await recognised({ ...echo, ...handlers }, ignores)).toEqual(judged);
+    });
+
+    test('but not if it only answers topology', async () => {
+      expect(await recognised({ ...echo, broadcast: exits, read: exits }, ignores)).toMatchObject({
+        judged: '1',
+        skipped: ['3'],
+      });
+    });
+  });
+
+  describe('is judged if the program sends a message after one of its requests', () => {
+    const sendsTo =
+      (dest: string, then: () => Body | undefined): Sender =>
+      (_, __, { tell }) => {
+        tell(dest, { type: 'read', key: 1 });
+        return then();
+      };
+
+    test.each<[string, Sender, typeof declines | typeof ignores]>([
+      ['to a store, and exits at once', sendsTo('lin-kv', exits), ignores],
+      ['to a store, and stays silent', sendsTo('lin-kv', ignores), cannotDecode],
+      ['to a store, and then answers with error 10', sendsTo('lin-kv', declines), ignores],
+      ['to its own node', sendsTo('n0', exits), ignores],
+      ['to a node that the run does not have', sendsTo('n1', ignores), cannotDecode],
+    ])('%s', async (_, send, unknown) => {
+      const poll = unknown === ignores ? declines : ignores;
+      expect(await recognised({ ...echo, send, poll }, unknown)).toEqual(judged);
+    });
+
+    test.each<[string, Record<string, Sender>]>([
+      ['a request of another challenge', { echo: sendsTo('lin-kv', () => ({ echo: 1 })) }],
+      [
+        'init',
+        {
+          init(_, __, { ask }) {
+            void ask('lin-kv', { type: 'read', key: 1 }).then(() =>
+              ask('lin-kv', { type: 'write', key: 1, value: 0 }),
+            );
+            return undefined;
+          },
+        },
+      ],
+    ])('but not if %s has caused the message', async (_, handlers) => {
+      const program = { ...echo, send: ignores, poll: ignores, ...handlers };
+      expect(await recognised(program, cannotDecode)).toMatchObject(skipped);
+    });
+
+    test.each([exits, declines])(
+      'but not if a timer sends it before or after the reaction (%o)',
+      async (reaction) => {
+        const init: Sender = (_, __, { clock, tell }) => {
+          const poll = (): void => {
+            tell('lin-kv', { type: 'read', key: 1 });
+            clock.after(5, poll);
+          };
+          poll();
+          return undefined;
+        };
+        expect(await recognised({ ...echo, init, send: reaction, poll: reaction }, ignores)).toMatchObject(
+          skipped,
+        );
+      },
+    );
+  });
+
+  describe.each([declines, exitsWithNoHandler])(
+    'is judged if the program says that it has no handler for an unknown request (%o)',
+    (unknown) => {
+      test.each([exits, ignores])('and does not say so for its requests (%o)', async (reaction) => {
+        expect(await recognised({ ...echo, send: reaction, poll: reaction }, unknown)).toEqual(judged);
+      });
+
+      test('but not if it says so for its requests in the other way', async () => {
+        const reaction = unknown === declines ? exitsWithNoHandler : declines;
+        expect(await recognised({ ...echo, send: reaction, poll: reaction }, unknown)).toMatchObject(skipped);
       });
     },
   );
 
-  test('several other challenges can be skipped', async () => {
-    expect(await recognised({ ...echo, ...exitsAtLog, add: exits, read: exits }, notSupported)).toEqual({
-      judged: '1',
-      skipped: ['4: read add', '5: send poll'],
+  test('is skipped if the program only logs "no handler" at an unknown request, and exits at a later one', async () => {
+    const node: Node = () => {
+      let stderr = '';
+      return ({ type, echo: text }) => {
+        if (type === 'echo') return { type: 'echo_ok', echo: text };
+        if (type === 'send' || type === 'poll') throw new Error(`${stderr}unexpected message`);
+        stderr += 'no handler\n';
+        return undefined;
+      };
+    };
+    const known = await recognise({ hostsOn: hosted(node) }, new AbortController().signal);
+    expect(known).toMatchObject({ challenges: [[{ name: '1' }]], skipped: [{ name: '5' }] });
+  });
+});
+
+describe('a program that does not answer topology', () => {
+  const broadcast: Handlers = { broadcast: () => ({}), read: () => ({ messages: [] }) };
+
+  test.each([
+    ['exits there, and declines unknown requests', exits, declines],
+    ['stays silent there, and declines unknown requests', ignores, declines],
+    ['stays silent there, and exits with "no handler" at unknown requests', ignores, exitsWithNoHandler],
+    ['ignores it like an unknown request, but answers the other requests', ignores, ignores],
+  ])('is judged as a broadcast beside its echo if it %s', async (_, topology, unknown) => {
+    expect(await recognised({ ...echo, ...broadcast, topology }, unknown)).toEqual({
+      judged: '3a 1',
+      skipped: [],
     });
   });
 
-  test('no challenge is reported as skipped if the program exits at every unknown request', async () => {
-    expect(await recognised(counter, exits)).toEqual({ judged: '4', skipped: [] });
+  test.each([
+    ['exited at the request topology', exits, ignores],
+    ['stayed silent at the request topology', ignores, exits],
+  ])('gets the note that it %s, if it shows no code', async (words, topology, unknown) => {
+    expect(await recognised({ ...echo, ...broadcast, topology }, unknown)).toEqual({
+      judged: '1',
+      skipped: ['3'],
+      note: expect.stringContaining(`${words}, so challenge 3 is not judged`),
+    });
+  });
+
+  test.each([exits, ignores])('only gets a note if its read belongs to a counter (%o)', async (topology) => {
+    expect(await recognised({ ...counter, topology }, declines)).toMatchObject({
+      judged: '4',
+      skipped: ['3'],
+    });
+  });
+});
+
+test('the reply to read does not count as a reply to broadcast', async () => {
+  const misnamed: Handlers = { ...echo, add: () => ({}), read: () => ({ count: 0 }) };
+  expect(await recognised(misnamed, declines)).toEqual({ judged: '4 1', skipped: [] });
+});
+
+describe('the note about skipped challenges', () => {
+  const exitsWith = (text: (body: Body) => string) => (body: Body) => {
+    throw new Error(text(body));
+  };
+
+  test('says in one sentence what the program did at the requests of three challenges', async () => {
+    const handlers = {
+      ...echo,
+      topology: exits,
+      read: ignores,
+      add: ignores,
+      send: declines,
+      poll: declines,
+    };
+    expect((await recognised(handlers, cannotDecode)).note).toBe(
+      'exited at the request topology, stayed silent at the requests read and add, and answered the requests send ' +
+        'and poll with error 10, so challenges 3, 4 and 5 are not judged unless you add --challenge 3, --challenge 4 or ' +
+        '--challenge 5; stderr at topology: “Error: unexpected message”',
+    );
+  });
+
+  test('quotes a real crash beside one of the reasons that only differ in their request', async () => {
+    const unexpected = exitsWith((body) => `unexpected ${String(body['type'])} ${JSON.stringify(body)}`);
+    const handlers = {
+      ...echo,
+      read: unexpected,
+      add: exitsWith(() => 'no key'),
+      send: unexpected,
+      poll: unexpected,
+    };
+    const { note = '' } = await recognised(handlers, ignores);
+    expect(note.split('; ').slice(1)).toEqual([
+      expect.stringMatching(/^stderr at read: “Error: unexpected read /),
+      'stderr at add: “Error: no key”',
+    ]);
   });
 });
 
