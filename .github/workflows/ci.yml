@@ -11,8 +11,8 @@ permissions:
   contents: read
 
 env:
-  # The weekly run and a release use all seeds and rounds of the long randomized tests. Other runs use a tenth.
-  TEST_SCALE: ${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && '1' || '0.1' }}
+  # weekly.yml and a release use all seeds and rounds of the long randomized tests. Other runs use a tenth.
+  TEST_SCALE: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '1' || '0.1' }}
 
 jobs:
   quick:
