@@ -1,5 +1,5 @@
 /** Quotes errors from the stderr of nodes, which are often the best evidence of what went wrong. */
-import { lastReason } from '../hosts/process-host.ts';
+import { lastReason, linesOfReason } from '../hosts/process-host.ts';
 import type { Trace } from '../run/trace.ts';
 import { shownInFull } from '../run/words.ts';
 import { because, type Finding } from './causes.ts';
@@ -31,17 +31,11 @@ export function exitReason({ stopped }: Pick<Trace, 'stopped'>): string | undefi
   return line === undefined ? undefined : quoted(line);
 }
 
-/**
- * Replaces `exitReason` where the user sees nothing else of stderr. Rust prints the message of a panic on the line after
- * its location, so this function quotes both lines.
- */
+/** Quotes all lines of the reason for an exit, for places where the user sees nothing else of stderr. */
 export function fullExitReason({ stopped }: Pick<Trace, 'stopped'>): string | undefined {
   const stderr = stopped?.kind === 'exit' ? stopped.stderr : [];
   const line = reasonLineIn(stderr);
-  if (line === undefined) return undefined;
-  const next = stderr[stderr.lastIndexOf(line) + 1] ?? '';
-  // After a long backtrace, the excerpt of stderr continues with an indented frame instead of the message.
-  return quoted(/ panicked at .*:$/.test(line) && /^\S/.test(next) ? `${line} ${next}` : line);
+  return line === undefined ? undefined : quoted(linesOfReason(line, stderr).join(' '));
 }
 
 /**

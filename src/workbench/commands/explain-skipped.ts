@@ -57,12 +57,22 @@ function sentenceOf(skipped: readonly SkippedChallenge[]): string {
 function reasonsOf(skipped: readonly SkippedChallenge[]): string[] {
   const exits = skipped.flatMap(({ reactions }) => reactions).filter(hasExited);
   const quotes = new Map<string, string>();
-  for (const { request, reason } of exits) {
+  for (const [at, { request, reason }] of exits.entries()) {
     if (reason === undefined) continue;
-    const withoutFields = reason.replace(/\s*[{”].*/, '');
-    const key = withoutFields.toLowerCase().replaceAll(request.type, '').replaceAll(/\d+/g, '0');
-    if (!quotes.has(key))
-      quotes.set(key, `stderr at ${request.type}: ${shownUpTo(MAX_REASON_CHARS, reason)}`);
+    const key = withoutRequest(reason, request.type);
+    // An error such as "Cannot read properties" has different keys at `read` and at `add`, but is still the same.
+    const isRepeated = quotes.has(key) || exits.slice(0, at).some((each) => each.reason === reason);
+    if (!isRepeated) quotes.set(key, `stderr at ${request.type}: ${shownUpTo(MAX_REASON_CHARS, reason)}`);
   }
   return [...quotes.values()];
 }
+
+/**
+ * Removes what only identifies the request from a reason: its JSON, its type together with the fields that Rust prints
+ * after the type, and the id of Rust's thread. Anything else, such as a line number, may distinguish two crashes.
+ */
+const withoutRequest = (reason: string, type: string): string =>
+  reason
+    .replace(new RegExp(`\\{\\S*"type":"${type}"\\S*`), '')
+    .replaceAll(new RegExp(`\\b${type}\\b(?: \\{.*\\})?`, 'gi'), '')
+    .replace(/\(\d+\) panicked/, 'panicked');

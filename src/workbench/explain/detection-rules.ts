@@ -9,8 +9,7 @@
  *
  * A program that has results for one challenge may also know the requests of another. That can be a broken attempt,
  * which must fail. It can also be no attempt at all: the programs of a Rust project often share one message enum for
- * the whole course, and exit at, ignore or decline each other's requests. The other challenge is therefore only judged
- * if `showsCode` holds and `isRuledOut` does not. Otherwise it is skipped, and the user gets a note.
+ * the whole course, and exit at, ignore or decline each other's requests. `treatmentOf` has the rule for that case.
  */
 import { errorCodes } from '../../common/error-codes.ts';
 import { isEqual } from '../run/services.ts';
@@ -29,30 +28,30 @@ export const isDeclined = ({ reply }: Reaction): boolean =>
 const saysNoHandler = (reaction: Reaction): boolean =>
   reaction.reply === undefined ? reaction.fate === 'no handler' : isDeclined(reaction);
 
-/** What is known about a challenge whose requests the program knows, but for which it has no results. */
+/** What is known about a challenge without results, of a program that has results for another challenge. */
 interface Evidence {
   readonly observations: readonly Observation[];
   /** The reaction to a request of an unknown type. */
   readonly unknown: Reaction;
-  /** Whether one of the challenge's requests made the program send a message to a store or a node. */
+  /** The request types for which the program has results. */
+  readonly claimed: readonly string[];
+  /** Whether the program sent a message to a store or a node after one of the challenge's requests, before any reply. */
   readonly sendsMessage: boolean;
 }
 
-/** Whether the program shows that it has code for a challenge. Any one of three facts is enough. */
-export function showsCode({ observations, unknown, sendsMessage }: Evidence): boolean {
+/** Decides about a challenge. The user gets a note about a `skipped` challenge, but not about an `ignored` one. */
+export function treatmentOf(evidence: Evidence): 'judged' | 'skipped' | 'ignored' {
+  const { observations, unknown, claimed, sendsMessage } = evidence;
+  if (!knowsChallenge(observations, unknown, claimed)) return 'ignored';
+  // If `read` returns a sum, the program is not a broadcast, whatever it does at `topology`.
+  if (observations.some(({ probe }) => claimed.includes(probe.request.type))) return 'skipped';
+
+  // Any one of three facts shows that the program has code for the challenge.
   const reactions = observations.flatMap(relevantReactions);
   const answers = reactions.some((each) => each.reply !== undefined && !isDeclined(each));
   const hasHandlers = saysNoHandler(unknown) && !reactions.some(saysNoHandler);
-  return answers || sendsMessage || hasHandlers;
+  return answers || sendsMessage || hasHandlers ? 'judged' : 'skipped';
 }
-
-/**
- * Whether the program uses one of a challenge's requests for another challenge. `claimed` lists the request types for
- * which the program has results. Such a challenge is never judged: if `read` returns a sum, the program is not a
- * broadcast, whatever it does at `topology`.
- */
-export const isRuledOut = (observations: readonly Observation[], claimed: readonly string[]): boolean =>
-  observations.some(({ probe }) => claimed.includes(probe.request.type));
 
 /**
  * Returns the reactions that say something about the probe's challenge. An answer to `topology` does not, because a

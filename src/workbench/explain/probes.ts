@@ -86,10 +86,12 @@ export class Prober {
   static async start(probes: readonly Probe[], hosts: ProbeHosts): Promise<Prober | undefined> {
     // The node gets all the requests twice. A reply in the second round shows that no request crashed or blocked it.
     const round = [NONSENSE, ...probes.flatMap(requestsOf)];
-    const [unknown, ...reactions] = await reactionsTo([...round, ...round], hosts, 'together');
+    const reactions = await reactionsTo([...round, ...round], hosts, 'together');
+    const [unknown, ...toProbes] = reactions.slice(0, round.length);
     if (unknown === undefined) return undefined;
-    const byProbe = new Map(probes.map((probe) => [probe, reactions.splice(0, requestsOf(probe).length)]));
-    const hasSurvived = unknown.fate === 'silent' && reactions.some(({ reply }) => reply !== undefined);
+    const byProbe = new Map(probes.map((probe) => [probe, toProbes.splice(0, requestsOf(probe).length)]));
+    const secondRound = reactions.slice(round.length);
+    const hasSurvived = unknown.fate === 'silent' && secondRound.some(({ reply }) => reply !== undefined);
     return new Prober(hosts, hasSurvived ? byProbe : new Map(), unknown);
   }
 

@@ -11,12 +11,11 @@ import type { Context } from './context.ts';
 import {
   closestOf,
   hasResult,
-  isRuledOut,
   knowsChallenge,
   knowsProbe,
   type Observation,
   relevantReactions,
-  showsCode,
+  treatmentOf,
 } from './detection-rules.ts';
 import { type Probe, Prober, probesOf, type Reaction } from './probes.ts';
 
@@ -111,19 +110,22 @@ async function attemptsBeside(
     .flatMap(({ observations }) => observations.filter((seen) => hasResult(seen, likelyUnknown)))
     .map(({ probe }) => probe.request.type);
   const rest = withResults.length === 0 ? [] : all.filter((each) => !withResults.includes(each));
+  // Further evidence costs process starts, so it is only gathered for challenges that the program seems to know.
   const likelyKnown = rest.filter(({ observations }) => knowsChallenge(observations, likelyUnknown, claimed));
   if (likelyKnown.length === 0) return { attempted: [], skipped: [] };
 
   // A verdict now depends on the reaction to an unknown request, so that reaction has to be certain.
   const unknown = await prober.unknown();
-  const known = likelyKnown.filter(({ observations }) => knowsChallenge(observations, unknown, claimed));
-  const isAttempted = async ({ probes, observations }: Probed): Promise<boolean> => {
-    if (isRuledOut(observations, claimed)) return false;
-    const sends = await Promise.all(probes.map((probe) => prober.sendsMessageAt(probe)));
-    return showsCode({ observations, unknown, sendsMessage: sends.includes(true) });
+  const treatments = await Promise.all(
+    likelyKnown.map(async ({ probes, observations }) => {
+      const sends = await Promise.all(probes.map((probe) => prober.sendsMessageAt(probe)));
+      return treatmentOf({ observations, unknown, claimed, sendsMessage: sends.includes(true) });
+    }),
+  );
+  return {
+    attempted: likelyKnown.filter((_, at) => treatments[at] === 'judged'),
+    skipped: likelyKnown.filter((_, at) => treatments[at] === 'skipped').map(asSkipped),
   };
-  const attempted = await filterInParallel(known, isAttempted);
-  return { attempted, skipped: known.filter((each) => !attempted.includes(each)).map(asSkipped) };
 }
 
 const asSkipped = ({ stages, observations }: Probed): SkippedChallenge => ({
@@ -146,14 +148,11 @@ async function otherWorkloadOf(
   const possible = otherWorkloads.filter(
     (other) => withResults.length === 0 || withResults.some((each) => isMistakenFor(other, each)),
   );
-  const [implemented] = await filterInParallel(possible, async ({ write, read, gets }) => {
-    const [, reaction] = await prober.reactionsAlone({ setUp: [write], request: read });
-    return Object.entries(gets).every(([field, value]) => isEqual(reaction?.reply?.[field], value));
-  });
-  return implemented;
-}
-
-async function filterInParallel<T>(items: readonly T[], test: (item: T) => Promise<boolean>): Promise<T[]> {
-  const passes = await Promise.all(items.map(test));
-  return items.filter((_, at) => passes[at]);
+  const isImplemented = await Promise.all(
+    possible.map(async ({ write, read, gets }) => {
+      const [, reaction] = await prober.reactionsAlone({ setUp: [write], request: read });
+      return Object.entries(gets).every(([field, value]) => isEqual(reaction?.reply?.[field], value));
+    }),
+  );
+  return possible.find((_, at) => isImplemented[at]);
 }

@@ -302,13 +302,19 @@ export const lastReason = (lines: readonly string[]): string | undefined =>
     (line, at) => REASON.test(line) || LOWER_CASE_REASON.test(lines.slice(at, at + 5).join('\n')),
   );
 
+/** Returns the lines that belong to `reason`, which is one of `lines`. Rust puts the message of a panic on a second line. */
+export function linesOfReason(reason: string, lines: readonly string[]): string[] {
+  const at = lines.lastIndexOf(reason);
+  return lines.slice(at, at + (/ panicked at .*:$/.test(reason) ? 2 : 1));
+}
+
 function stderrExcerpt(logFile: string): string[] {
   const all = lastLinesOf(logFile);
   const lines = all.slice(-STDERR_LINES_SHOWN);
-  // Go and JavaScript print the error before a long stack trace, so it may not be among the last lines.
+  // Go, JavaScript and Rust print the error before a long stack trace, so it may not be among the last lines.
   const reason = lastReason(all);
-  if (reason !== undefined && !lines.includes(reason)) lines[0] = reason;
-  return lines;
+  const missing = reason === undefined || lines.includes(reason) ? [] : linesOfReason(reason, all);
+  return [...missing, ...lines.slice(missing.length)];
 }
 
 const quoted = (stderr: readonly string[]): string =>

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { COLUMNS } from '../../../src/common/runtime/fold.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
-import { exitReason, fullExitReason } from '../../../src/workbench/causes/stderr.ts';
+import { exitReason } from '../../../src/workbench/causes/stderr.ts';
 import { diagramOf, smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { lastReason } from '../../../src/workbench/hosts/process-host.ts';
@@ -76,15 +76,6 @@ test.each([
   const stderr = text.replace('$', reason).split('\n');
   const stopped = { kind: 'exit', node: 'n0', text: '', status: 1, stderr } as const;
   expect(exitReason({ ...traceOf([]), stopped })).toBe(`“${reason}”`);
-});
-
-test.each([
-  ['includes the message on the next line', 'not yet implemented', ' not yet implemented'],
-  ['does not include a frame of its backtrace', '  12: core::ops::function::FnOnce::call_once', ''],
-])('the full reason for a panic in Rust %s', (_, next, added) => {
-  const location = "thread 'main' panicked at src/main.rs:7:5:";
-  const stopped = { kind: 'exit', node: 'n0', text: '', status: 101, stderr: [location, next] } as const;
-  expect(fullExitReason({ stopped })).toBe(`“${location}${added}”`);
 });
 
 describe('a node that handles 20 messages a second and forwards every write that it receives', () => {

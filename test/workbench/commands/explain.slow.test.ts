@@ -346,3 +346,19 @@ if body["type"] == "echo": return {"type": "echo_ok", "echo": body["echo"]}`,
     expect(stdout).not.toContain('judged');
   });
 });
+
+test.each([0, 40])(
+  'the note quotes the message of a panic in Rust that has %d lines of backtrace',
+  async (frames) => {
+    const location = "thread 'main' panicked at src/main.rs:7:5:";
+    const path = program(
+      `panics-${frames}`,
+      `if body["type"] in ("send", "poll"): sys.exit("${location}\\nnot yet implemented" + ${frames} * "\\n  1: frame")
+if body["type"] == "init": return {"type": "init_ok"}
+if body["type"] == "echo": return {"type": "echo_ok", "echo": body["echo"]}`,
+    );
+    expect((await explain(path, '--json')).stderr).toContain(
+      `stderr at send: “${location} not yet implemented”.\n`,
+    );
+  },
+);

@@ -318,6 +318,22 @@ describe('the note about skipped challenges', () => {
       'stderr at add: “Error: no key”',
     ]);
   });
+
+  test.each([
+    [2, 'JSON logs', '{"level":"fatal","msg":"nil map"}', '{"level":"fatal","msg":"out of range"}'],
+    [2, 'panics in different lines', 'panicked at main.rs:7:41', 'panicked at main.rs:8:65'],
+    [2, 'different errors of two handlers', 'read failed: nil map', 'add failed: out of range'],
+    [1, 'the same error', 'Cannot read properties of null', 'Cannot read properties of null'],
+    [
+      1,
+      'panics in the same line',
+      'thread (71) panicked: got Read',
+      'thread (72) panicked: got Add { delta: 1 }',
+    ],
+  ])('has %d quotes for %s', async (count, _, atRead, atAdd) => {
+    const handlers = { ...echo, read: exitsWith(() => atRead), add: exitsWith(() => atAdd) };
+    expect((await recognised(handlers, ignores)).note?.match(/stderr at/g)).toHaveLength(count);
+  });
 });
 
 test('a program that answers every request with a copy of its body is recognised only as an echo server', async () => {
