@@ -67,12 +67,20 @@ function reasonsOf(skipped: readonly SkippedChallenge[]): string[] {
   return [...quotes.values()];
 }
 
+/** Matches text whose braces are balanced, and nested at most twice. */
+const BALANCED = String.raw`(?:[^{}]|\{(?:[^{}]|\{[^{}]*\})*\})*`;
 /**
- * Removes what only identifies the request from a reason: its JSON, its type together with the fields that Rust prints
+ * Matches the body of a request as most languages print it: braces around a `msg_id`. Braces at the start of the quote
+ * do not count, because they enclose a line of a JSON log, which has the error in another field.
+ */
+const PRINTED_BODY = new RegExp(String.raw`(?<!^“)\{${BALANCED}msg_id${BALANCED}\}`);
+
+/**
+ * Removes what only identifies the request from a reason: its body, its type together with the fields that Rust prints
  * after the type, and the id of Rust's thread. Anything else, such as a line number, may distinguish two crashes.
  */
 const withoutRequest = (reason: string, type: string): string =>
   reason
-    .replace(new RegExp(`\\{\\S*"type":"${type}"\\S*`), '')
-    .replaceAll(new RegExp(`\\b${type}\\b(?: \\{.*\\})?`, 'gi'), '')
+    .replace(PRINTED_BODY, '')
+    .replaceAll(new RegExp(String.raw`\b${type}\b(?: \{${BALANCED}\})?`, 'gi'), '')
     .replace(/\(\d+\) panicked/, 'panicked');

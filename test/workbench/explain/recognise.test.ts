@@ -323,6 +323,18 @@ describe('the note about skipped challenges', () => {
     [2, 'JSON logs', '{"level":"fatal","msg":"nil map"}', '{"level":"fatal","msg":"out of range"}'],
     [2, 'panics in different lines', 'panicked at main.rs:7:41', 'panicked at main.rs:8:65'],
     [2, 'different errors of two handlers', 'read failed: nil map', 'add failed: out of range'],
+    [
+      2,
+      'JSON logs that include the request',
+      '{"in":{"msg_id":1},"err":"nil"}',
+      '{"in":{"msg_id":1},"err":"range"}',
+    ],
+    [
+      1,
+      'requests that Python prints',
+      "got {'body': {'msg_id': 1}}",
+      "got {'body': {'delta': {}, 'msg_id': 1}}",
+    ],
     [1, 'the same error', 'Cannot read properties of null', 'Cannot read properties of null'],
     [
       1,
