@@ -17,25 +17,15 @@ export const quoted = (line: string): string =>
 const TRAILER = /^(?:exit status \d|npm (?:error|ERR!)|Bun v\d|error: script ")/;
 
 /**
- * Returns the line of stderr that is most likely to say why a node exited: the last line that names an error, or else
- * the last line that is not indented like a stack frame.
+ * Quotes the line of stderr that is most likely to say why a node exited: the last line that names an error, or else
+ * the last line that is not indented like a stack frame. A panic in Rust has two such lines. Returns undefined if no
+ * node exited, or it wrote no such line.
  */
-function reasonLineIn(stderr: readonly string[]): string | undefined {
-  const own = stderr.filter((each) => !TRAILER.test(each));
-  return lastReason(own) ?? own.findLast((each) => /^\S/.test(each));
-}
-
-/** Quotes the line of stderr that says why a node exited. Returns undefined if none exited, or it wrote no such line. */
 export function exitReason({ stopped }: Pick<Trace, 'stopped'>): string | undefined {
-  const line = stopped?.kind === 'exit' ? reasonLineIn(stopped.stderr) : undefined;
-  return line === undefined ? undefined : quoted(line);
-}
-
-/** Quotes all lines of the reason for an exit, for places where the user sees nothing else of stderr. */
-export function fullExitReason({ stopped }: Pick<Trace, 'stopped'>): string | undefined {
-  const stderr = stopped?.kind === 'exit' ? stopped.stderr : [];
-  const line = reasonLineIn(stderr);
-  return line === undefined ? undefined : quoted(linesOfReason(line, stderr).join(' '));
+  if (stopped?.kind !== 'exit') return undefined;
+  const own = stopped.stderr.filter((each) => !TRAILER.test(each));
+  const line = lastReason(own) ?? own.findLast((each) => /^\S/.test(each));
+  return line === undefined ? undefined : quoted(linesOfReason(line, own).join(' '));
 }
 
 /**

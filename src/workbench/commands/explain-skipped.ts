@@ -60,7 +60,7 @@ function reasonsOf(skipped: readonly SkippedChallenge[]): string[] {
   for (const [at, { request, reason }] of exits.entries()) {
     if (reason === undefined) continue;
     const key = withoutRequest(reason, request.type);
-    // An error such as "Cannot read properties" has different keys at `read` and at `add`, but is still the same.
+    // Equal reasons can have different keys: "Cannot read properties" loses the word "read" only at the request `read`.
     const isRepeated = quotes.has(key) || exits.slice(0, at).some((each) => each.reason === reason);
     if (!isRepeated) quotes.set(key, `stderr at ${request.type}: ${shownUpTo(MAX_REASON_CHARS, reason)}`);
   }

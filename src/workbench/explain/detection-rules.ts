@@ -28,7 +28,7 @@ export const isDeclined = ({ reply }: Reaction): boolean =>
 const saysNoHandler = (reaction: Reaction): boolean =>
   reaction.reply === undefined ? reaction.fate === 'no handler' : isDeclined(reaction);
 
-/** What is known about a challenge without results, of a program that has results for another challenge. */
+/** The facts about a challenge for which the program has no results, although it has results for another one. */
 interface Evidence {
   readonly observations: readonly Observation[];
   /** The reaction to a request of an unknown type. */

@@ -1,7 +1,7 @@
 /** Sends a program requests from each challenge, and records how the program reacts. It draws no conclusions. */
 import type { Body, Message, OutgoingBody } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
-import { fullExitReason } from '../causes/stderr.ts';
+import { exitReason } from '../causes/stderr.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
 import { missingHandlerIn } from '../facts/facts.ts';
@@ -28,7 +28,7 @@ const NONSENSE = { type: 'no_such_request', no_such_field: 1 };
 
 /** A test of whether a node knows the type of `request`. */
 export interface Probe {
-  /** The requests that the node gets first. Only the broadcast has one, `topology`. */
+  /** The requests that the node gets before `request`, such as `topology` for a broadcast. */
   readonly setUp: readonly OutgoingBody[];
   readonly request: OutgoingBody;
   /** The field in which the reply to `request` should carry its result. */
@@ -116,9 +116,10 @@ export class Prober {
       runOnOneNode(steps, { ...this.#hosts, onSend: (message) => void sent.push(message) }),
     );
     const asked = sent.findLastIndex(({ src }) => isClient(src));
+    // The run can end during the pause, before the node has got the request.
     if (asked === -1 || sent[asked]?.body['type'] === 'init') return false;
     const next = sent.slice(asked).find(({ src }) => isNode(src));
-    // The network does not take a message for a destination that is missing from this run, such as n1.
+    // A message to a destination that this run lacks, such as n1, is not in `sent`. It only shows as a protocol problem.
     return next === undefined
       ? protocolProblems.some(({ kind }) => kind === 'destination')
       : !isClient(next.dest);
@@ -186,7 +187,7 @@ async function reactionsTo(
   const { events, stopped, hasStarted } = trace;
   if (!hasStarted) return [];
   const fate = stopped?.kind !== 'exit' ? 'silent' : missingHandlerIn(trace) ? 'no handler' : 'exited';
-  const reason = fullExitReason(trace);
+  const reason = exitReason(trace);
   const { all, exchanges, replies } = messagesOf(events);
   const asked = exchanges.filter(({ request }) => isClient(request.src) && request.body['type'] !== 'init');
   const reactions = requests.map((request, at): Reaction => {

@@ -109,6 +109,45 @@ const cannotDecode = () => ({ type: 'error', code: 12 });
 const acknowledges = ({ type }: Body) => ({ type: `${String(type)}_ok` });
 const exitsAtLog: Handlers = { send: exits, poll: exits };
 
+describe.each(Object.entries(otherwise))('if a program %s at an unknown request,', (way, unknown) => {
+  // With error 10 or "No handler", the program shows that it does have handlers for the requests at which it exits.
+  const expected =
+    way === 'sends error 10' || way === 'ends'
+      ? { judged: '4 5a', skipped: [] }
+      : {
+          judged: '4',
+          skipped: ['5'],
+          note: expect.stringMatching(/^exited at the requests send and poll, /),
+        };
+
+  test(`a counter that exits at all requests of challenge 5 is judged on ${expected.judged}`, async () => {
+    expect(await recognised({ ...counter, ...exitsAtLog }, unknown)).toEqual(expected);
+  });
+});
+
+describe('for a program that has results for one challenge,', () => {
+  test.each<[string, Handlers, string]>([
+    ['answers the first request', { send: () => ({}), poll: exits }, '1 5a'],
+    ['answers the last request', { send: exits, poll: () => ({}) }, '1 5a'],
+    ['hangs at the first request', { send: () => undefined, poll: exits }, '1 5a'],
+    ['hangs at the last request', { send: exits, poll: () => undefined }, '1 5a'],
+    ['only answers topology', { broadcast: exits, read: exits }, '3a 1'],
+  ])(
+    'another challenge is judged if the program %s, exits at the others, and declines unknown requests',
+    async (_, handlers, judged) => {
+      expect(await recognised({ ...echo, ...handlers }, declines)).toEqual({ judged, skipped: [] });
+    },
+  );
+
+  test('several other challenges can be skipped', async () => {
+    expect(await recognised({ ...echo, ...exitsAtLog, add: exits, read: exits }, ignores)).toEqual({
+      judged: '1',
+      skipped: ['4', '5'],
+      note: expect.stringMatching(/^exited at the requests read, add, send and poll, /),
+    });
+  });
+});
+
 test("a program's only challenge is judged although the program exits at all its requests", async () => {
   // `hosted` acknowledges topology, so the program would look like a broadcast if it did not acknowledge other types too.
   const result = await recognised(exitsAtLog, ({ type }) => ({ type: `${String(type)}_ok` }));
