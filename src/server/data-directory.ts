@@ -31,7 +31,7 @@ export async function readDirectory(
   const names = await files.list();
   // An import needs no idempotency records.
   const limits = { windowMs: 0, maxIdempotencyRecords: 0 };
-  const replayed = await replayLog(files, names, limits, Infinity, pause);
+  const replayed = await replayLog(files, names, limits, pause);
   const { identity = firstIdentity(''), counters, segments } = replayed;
   await replaySnapshot(files, names, replayed, identity, pause);
   const newest = segments.at(-1);

@@ -15,6 +15,15 @@ export const systemClock: Clock = {
   },
 };
 
+/** Like `systemClock`, but its timers do not keep the process alive. */
+export const backgroundClock: Clock = {
+  ...systemClock,
+  after(delayMs, task) {
+    const timer = setTimeout(task, delayMs).unref();
+    return { cancel: () => clearTimeout(timer) };
+  },
+};
+
 /** Reads the system's monotonic clock, in ms. Unlike `systemClock`, its values can be compared between processes. */
 export const machineMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 

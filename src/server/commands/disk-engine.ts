@@ -4,7 +4,13 @@
 import type { Clock } from '../../common/runtime/clock.ts';
 import { asError } from '../../common/runtime/error.ts';
 import type { Log } from '../../common/runtime/log.ts';
-import { afterThisTurn, systemClock, systemRandom, wallClockMs } from '../../common/runtime/system.ts';
+import {
+  afterThisTurn,
+  backgroundClock,
+  systemClock,
+  systemRandom,
+  wallClockMs,
+} from '../../common/runtime/system.ts';
 import { isLoopback } from '../cluster/address.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { DiskReplica } from '../cluster/disk-replica.ts';
@@ -16,6 +22,7 @@ import { DiskStore } from '../store/disk/disk-store.ts';
 import { lockDirectory } from '../store/disk/lock.ts';
 import { openDirectory } from '../store/disk/system-files.ts';
 import type { StoreLimits } from '../store/store.ts';
+import { watchForPauses } from '../store/pauses.ts';
 import type { ClusterCliOptions } from './cluster-options.ts';
 import { dataDirError } from './data-dir-error.ts';
 import type { Engine, EngineOptions } from './engine.ts';
@@ -31,11 +38,12 @@ export async function startDiskEngine(
   const explain = (why: unknown): never => {
     throw dataDirError(why, dataDir);
   };
-  const system = { clock: systemClock, random: systemRandom, wallClockMs };
+  const system = { clock: systemClock, random: systemRandom };
   const files = await openDirectory(dataDir).catch(explain);
   const lock = await lockDirectory(dataDir, bootId).catch(explain);
   const store = await DiskStore.open({
     ...system,
+    pauses: watchForPauses(backgroundClock),
     files,
     nodeId,
     limits,
@@ -49,6 +57,7 @@ export async function startDiskEngine(
   const life = await Life.start({
     ...settings,
     ...system,
+    wallClockMs,
     files,
     store,
     replica: new DiskReplica(store, warn),

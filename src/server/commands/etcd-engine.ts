@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { formatAddress } from '../cluster/address.ts';
 import { asError } from '../../common/runtime/error.ts';
 import type { Log } from '../../common/runtime/log.ts';
-import { afterThisTurn, systemClock, systemRandom } from '../../common/runtime/system.ts';
+import { afterThisTurn, backgroundClock, systemClock, systemRandom } from '../../common/runtime/system.ts';
 import { type Figure, labelsText } from '../http/metrics.ts';
 import type { EndpointsOptions } from '../store/etcd/endpoints.ts';
 import { type EtcdStatistics, EtcdStore } from '../store/etcd/etcd-store.ts';
@@ -12,6 +12,7 @@ import { Gateway } from '../store/etcd/gateway.ts';
 import { checkEtcd } from '../store/etcd/startup-checks.ts';
 import { StartError } from '../store/etcd/store-location.ts';
 import type { StoreLimits } from '../store/store.ts';
+import { watchForPauses } from '../store/pauses.ts';
 import type { Engine, EngineOptions } from './engine.ts';
 import type { EtcdCliOptions } from './etcd-options.ts';
 
@@ -30,6 +31,7 @@ export async function startEtcdEngine(
   let hasFailed = false;
   const store = await EtcdStore.open({
     ...endpointsOptionsFor(etcd, options, warn),
+    pauses: watchForPauses(backgroundClock),
     nodeId,
     at: formatAddress({ host: hostname(), port }),
     limits,

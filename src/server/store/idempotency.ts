@@ -237,15 +237,11 @@ export class IdempotencyRecords {
     if (kept !== undefined) kept.segment = Math.max(kept.segment, segment);
   }
 
-  /** Sets the time of every record that is later than `nowMs` to `nowMs`. Returns whether there was such a record. */
-  endAt(nowMs: number): boolean {
-    let wasAny = false;
+  /** Sets the time of every record that is later than `nowMs` to `nowMs`. */
+  endAt(nowMs: number): void {
     for (const kept of this.#byId.values()) {
-      if (kept.record.timeMs <= nowMs) continue;
-      kept.record = { ...kept.record, timeMs: nowMs };
-      wasAny = true;
+      if (kept.record.timeMs > nowMs) kept.record = { ...kept.record, timeMs: nowMs };
     }
-    return wasAny;
   }
 
   /** Sorts the records, oldest first, and drops expired ones. */

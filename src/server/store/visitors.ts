@@ -34,10 +34,10 @@ const VIEWS = '--';
  * visitor in 280 million collides with one of them and is not counted.
  */
 const HASH_CHARS = 8;
-/** The time of a visit is stored as hours since 1970 in this many base-36 digits, which lasts until the year 2161. */
+/** The time of a visit is stored as hours on the log's clock in this many base-36 digits, enough for 191 years. */
 const HOUR_CHARS = 4;
 const ENTRY_CHARS = COUNTER_CHARS + HASH_CHARS + HOUR_CHARS;
-const HOUR_MS = 3_600_000;
+export const HOUR_MS = 3_600_000;
 
 const digest = (text: string): string => createHash('sha256').update(text).digest('base64');
 
@@ -71,7 +71,7 @@ export function latestVisitMs(entries: string): number {
   return HOUR_MS * hour;
 }
 
-/** Returns the time, in hours since 1970, of the visitor entry that begins at offset `at`. */
+/** Returns the time, in hours on the log's clock, of the visitor entry that begins at offset `at`. */
 const hourOf = (entries: string, at: number): number =>
   Number.parseInt(entries.slice(at + ENTRY_CHARS - HOUR_CHARS, at + ENTRY_CHARS), 36);
 
@@ -86,7 +86,7 @@ export class Visitors {
   readonly #bySize = new SizeHeap();
   #limits = withDefaults({});
   #size = 0;
-  /** The cutoff of the last expiry pass, in hours since 1970. Earlier visits have been forgotten. */
+  /** The cutoff of the last expiry pass, in hours on the log's clock. Earlier visits have been forgotten. */
   #fromHour = -Infinity;
 
   constructor(limits: VisitorLimits) {

@@ -7,6 +7,7 @@ import { EtcdModel } from '../../../src/server/simulation/etcd/model.ts';
 import { EtcdStore, type EtcdStoreOptions } from '../../../src/server/store/etcd/etcd-store.ts';
 import { EtcdError, type KeyValue, type Txn } from '../../../src/server/store/etcd/etcd.ts';
 import type { StoreLimits } from '../../../src/server/store/store.ts';
+import { ignorePauses } from '../../../src/server/store/pauses.ts';
 import { modelEtcd } from './etcd-under-test.ts';
 import { StoreClient } from '../../server/store/store-client.ts';
 
@@ -68,6 +69,7 @@ export class EtcdSite {
       at: 'here:8080',
       limits: LIMITS,
       clock,
+      pauses: ignorePauses(clock),
       random: this.#streams(`server ${this.#servers++}`),
       afterThisTurn: (task) => void clock.after(0, task),
       info: (text) => said.push(text),

@@ -2,6 +2,7 @@
 import { silent } from '../../../src/common/runtime/log.ts';
 import { afterThisTurn, systemClock, systemRandom } from '../../../src/common/runtime/system.ts';
 import { EtcdStore, type EtcdStoreOptions } from '../../../src/server/store/etcd/etcd-store.ts';
+import { ignorePauses } from '../../../src/server/store/pauses.ts';
 import { atEnd } from '../process/program.ts';
 
 /** Opens a store that stays open until the test file ends. A fatal error in the store fails the tests. */
@@ -17,6 +18,7 @@ export async function openEtcdStore(
     at: 'here:8080',
     limits: { maxCounters: 10_000, maxNodes: 1000, windowMs: 600_000, maxIdempotencyRecords: 10_000 },
     clock: systemClock,
+    pauses: ignorePauses(systemClock),
     random: systemRandom,
     afterThisTurn,
     info: silent,

@@ -4,13 +4,14 @@ import { ServerResponse } from 'node:http';
 import { vi } from 'vitest';
 import type { Files } from '../../../src/common/runtime/files.ts';
 import { isObject } from '../../../src/common/runtime/json.ts';
-import { afterThisTurn, systemClock, systemRandom, wallClockMs } from '../../../src/common/runtime/system.ts';
+import { afterThisTurn, systemClock, systemRandom } from '../../../src/common/runtime/system.ts';
 import { Metrics } from '../../../src/server/http/metrics.ts';
 import { openApiText } from '../../../src/server/http/openapi.ts';
 import { HttpServer, type ServerOptions, type Timeouts } from '../../../src/server/http/server.ts';
 import { DiskStore } from '../../../src/server/store/disk/disk-store.ts';
 import { openDirectory } from '../../../src/server/store/disk/system-files.ts';
 import type { StoreLimits } from '../../../src/server/store/store.ts';
+import { ignorePauses } from '../../../src/server/store/pauses.ts';
 import { documentedAs } from './api-document.ts';
 import { objectFrom } from '../json.ts';
 import { temporaryDirectory } from '../process/program.ts';
@@ -29,7 +30,7 @@ export const openStore = async (limits: Partial<StoreLimits> = {}, files?: Files
     },
     clock: systemClock,
     random: systemRandom,
-    wallClockMs,
+    pauses: ignorePauses(systemClock),
     afterThisTurn,
     warn: () => {},
     onFailure: () => {},

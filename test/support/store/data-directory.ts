@@ -2,7 +2,7 @@ import { randomSuffix, replicaIdOf } from '../../../src/common/crdt/replica-id.t
 import { unpackIntegers } from '../../../src/server/store/packed-integers.ts';
 import { type Recovered, recover } from '../../../src/server/store/disk/recovery.ts';
 import { nodesOf } from '../../../src/common/crdt/counter-state.ts';
-import { EPOCH_MS, SimDiskStore } from './sim-disk-store.ts';
+import { SimDiskStore } from './sim-disk-store.ts';
 import { MemoryFiles } from './memory-files.ts';
 
 /** The state that recovery finds in a data directory, in a form that can be compared. */
@@ -40,7 +40,6 @@ export async function look(
     const recovered = await recover(files, {
       nodeId,
       limits: { windowMs: Infinity, maxIdempotencyRecords: 1000 },
-      wallClockMs: EPOCH_MS,
       newSuffix: () => randomSuffix(0),
       warn: (text) => warnings.push(text),
       pause,

@@ -3,7 +3,8 @@ import { replicaIdOf } from '../../../src/common/crdt/replica-id.ts';
 import { ApiError } from '../../../src/server/store/api-error.ts';
 import { DiskStore } from '../../../src/server/store/disk/disk-store.ts';
 import type { Increment, StoreLimits } from '../../../src/server/store/store.ts';
-import { ProcessClock } from '../../../src/common/sim/process-clock.ts';
+import { ignorePauses, watchForPauses } from '../../../src/server/store/pauses.ts';
+import { Gate, ProcessClock } from '../../../src/common/sim/process-clock.ts';
 import { streams } from '../../../src/common/sim/random.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import type { MemoryFiles } from './memory-files.ts';
@@ -14,12 +15,9 @@ export interface SimDiskStoreOptions {
   readonly nodeId?: string;
   readonly limits?: Partial<StoreLimits>;
   readonly minLogBytes?: number;
-  /** Returns milliseconds since 1970. The default starts at `EPOCH_MS` and follows `clock`. */
-  readonly wallClockMs?: () => number;
+  /** Whether the store notices `pause`. It is off by default, because its timer makes days of virtual time slow. */
+  readonly watchesForPauses?: boolean;
 }
-
-/** The wall-clock time at which these tests start, in milliseconds since 1970. */
-export const EPOCH_MS = 1_800_000_000_000;
 
 export const WINDOW_MS = 60_000;
 
@@ -43,6 +41,7 @@ export class SimDiskStore {
   /** The number of increments in each committed batch. */
   readonly batches: number[] = [];
   readonly #lifetime: ProcessClock;
+  readonly #gate = new Gate();
   #store: DiskStore | undefined;
 
   private constructor(files: MemoryFiles, clock: VirtualClock) {
@@ -54,18 +53,19 @@ export class SimDiskStore {
   /** Opens a store. The caller must advance the clock until the promise settles. */
   static async open(
     files: MemoryFiles,
-    { clock = new VirtualClock(), nodeId, limits, minLogBytes, wallClockMs }: SimDiskStoreOptions,
+    { clock = new VirtualClock(), nodeId, limits, minLogBytes, watchesForPauses }: SimDiskStoreOptions,
   ): Promise<SimDiskStore> {
     const sim = new SimDiskStore(files, clock);
+    const own = sim.#gate.behind(sim.#lifetime);
     sim.#store = await DiskStore.open({
       files,
       nodeId,
       limits: { ...generous, ...limits },
       ...(minLogBytes === undefined ? {} : { minLogBytes }),
-      clock: sim.#lifetime,
+      clock: own,
       random: streams(1)(`store ${++runs}`),
-      wallClockMs: wallClockMs ?? (() => EPOCH_MS + Math.floor(clock.nowMs())),
-      afterThisTurn: (task) => void sim.#lifetime.after(0, task),
+      pauses: watchesForPauses ? watchForPauses(own) : ignorePauses(own),
+      afterThisTurn: (task) => void own.after(0, task),
       warn: (text) => sim.warnings.push(text),
       onFailure: (error) => sim.failures.push(error),
       onCommit: (increments) => sim.batches.push(increments),
@@ -96,6 +96,13 @@ export class SimDiskStore {
 
   pass(durationMs: number): Promise<void> {
     return this.run(new Promise((resolve) => this.clock.after(durationMs, resolve)));
+  }
+
+  /** Advances the clock while none of the store's timers run, as in a paused process. */
+  async pause(durationMs: number): Promise<void> {
+    this.#gate.close();
+    await this.pass(durationMs);
+    this.#gate.open();
   }
 
   /** Increments a counter. Resolves with its new value, or with the error code if the store refuses. */

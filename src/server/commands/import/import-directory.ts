@@ -11,7 +11,7 @@ import { asError } from '../../../common/runtime/error.ts';
 import type { Files } from '../../../common/runtime/files.ts';
 import { uniqueIntegers } from '../../../common/runtime/random.ts';
 import { showProgress } from '../../../common/runtime/status-line.ts';
-import { afterThisTurn, systemClock, systemRandom, wallClockMs } from '../../../common/runtime/system.ts';
+import { afterThisTurn, backgroundClock, systemClock, systemRandom } from '../../../common/runtime/system.ts';
 import { type Directory, readDirectory } from '../../data-directory.ts';
 import { DiskStore } from '../../store/disk/disk-store.ts';
 import { lockDirectory } from '../../store/disk/lock.ts';
@@ -19,6 +19,7 @@ import { openDirectory } from '../../store/disk/system-files.ts';
 import type { Total } from '../../store/etcd/entry.ts';
 import { asApiError } from '../../store/etcd/errors.ts';
 import { appendTotals, upgrade } from '../../store/etcd/upgrade.ts';
+import { watchForPauses } from '../../store/pauses.ts';
 import { UsageError } from '../../../common/cli/arguments.ts';
 import { dataDirError } from '../data-dir-error.ts';
 import { type ConnectedEtcd, connectEtcd, say } from '../etcd-command.ts';
@@ -96,7 +97,7 @@ async function withOwnReplicaId(files: Files, found: Directory): Promise<Directo
     },
     clock: systemClock,
     random: systemRandom,
-    wallClockMs,
+    pauses: watchForPauses(backgroundClock),
     afterThisTurn,
     warn: say,
     onFailure: (error) => say(`the disk has failed: ${asError(error).message}`),

@@ -10,6 +10,7 @@ import type { Endpoint, Etcd } from '../../store/etcd/etcd.ts';
 import type { LogState } from '../../store/etcd/log-state.ts';
 import { StartError } from '../../store/etcd/store-location.ts';
 import type { Store } from '../../store/store.ts';
+import { ignorePauses } from '../../store/pauses.ts';
 import type { Network } from '../../../common/sim/network.ts';
 import { Gate, ProcessClock } from '../../../common/sim/process-clock.ts';
 import type { Streams } from '../../../common/sim/random.ts';
@@ -180,6 +181,7 @@ export const shippedFrontEnd: CreateFrontEnd = ({
     limits: { ...LIMITS, windowMs },
     minLogBytes: MIN_LOG_BYTES,
     clock,
+    pauses: ignorePauses(clock),
     random,
     afterThisTurn: (task) => void clock.after(0, task),
     info: silent,

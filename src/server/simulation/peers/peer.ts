@@ -10,6 +10,7 @@ import type { Files } from '../../../common/runtime/files.ts';
 import { type Log, silent } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { DiskStore } from '../../store/disk/disk-store.ts';
+import { ignorePauses } from '../../store/pauses.ts';
 
 /** Everything that a simulated server gets from its environment: its names, files, clock, randomness and network. */
 interface PeerPorts {
@@ -58,7 +59,7 @@ export const shippedPeer: CreatePeer = async (ports) => {
 };
 
 /** Recovers the store from its files. */
-export const openStore = ({ files, nodeId, clock, random, wallClockMs, onFailure }: PeerPorts) =>
+export const openStore = ({ files, nodeId, clock, random, onFailure }: PeerPorts) =>
   DiskStore.open({
     files,
     nodeId,
@@ -66,7 +67,7 @@ export const openStore = ({ files, nodeId, clock, random, wallClockMs, onFailure
     minLogBytes: MIN_LOG_BYTES,
     clock,
     random,
-    wallClockMs,
+    pauses: ignorePauses(clock),
     afterThisTurn: (task) => void clock.after(0, task),
     warn: silent,
     onFailure,

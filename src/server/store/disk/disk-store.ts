@@ -30,6 +30,7 @@ import { type IdempotencyRecords, valuesToKeep } from '../idempotency.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
 import { changesAfter, listPage, namedCounter } from '../named-counter.ts';
 import { decideReplicaId } from '../new-replica-id.ts';
+import type { Pauses } from '../pauses.ts';
 import { type OwnerView, retryOf, withFirstId } from '../retries.ts';
 import { increment, merge, type StoreView, withHashes } from '../state-machine.ts';
 import type {
@@ -61,9 +62,8 @@ interface DiskStoreOptions {
   /** The size that the write-ahead log must reach before a snapshot replaces its old segments. */
   readonly minLogBytes?: number;
   readonly clock: Clock;
+  readonly pauses: Pauses;
   readonly random: Random;
-  /** Milliseconds since 1970. */
-  readonly wallClockMs: () => number;
   /**
    * Runs a task after the event loop has handled the requests that have already arrived, so that they share a batch.
    */
@@ -97,7 +97,7 @@ export class DiskStore implements Store {
   readonly #counters: Counters;
   readonly #idempotencyRecords: IdempotencyRecords;
   readonly #visitors: Visitors;
-  /** The offset to add to `clock.nowMs()` to get the time on the log's clock (see `#nowMs`). */
+  /** The offset to add to `pauses.runningMs()` to get the time on the log's clock (see `#nowMs`). */
   readonly #logAheadMs: number;
   readonly #log: WriteAheadLog;
   readonly #snapshotter: Snapshotter;
@@ -122,11 +122,10 @@ export class DiskStore implements Store {
    * are corrupt or belong to another node.
    */
   static async open(options: DiskStoreOptions): Promise<DiskStore> {
-    const { files, nodeId, limits, random, warn, afterThisTurn, clock, wallClockMs } = options;
+    const { files, nodeId, limits, random, warn, afterThisTurn, clock } = options;
     const found = await recover(files, {
       nodeId,
       limits,
-      wallClockMs: wallClockMs(),
       newSuffix: () => randomSuffix(random.next()),
       warn,
       pause: () => new Promise(afterThisTurn),
@@ -134,19 +133,17 @@ export class DiskStore implements Store {
     if ((await files.list()).includes(SNAPSHOT_TEMPORARY)) await files.remove(SNAPSHOT_TEMPORARY);
     const minLogBytes = options.minLogBytes ?? MIN_LOG_BYTES;
     const log = new WriteAheadLog(files, found.log, 2 * minLogBytes);
-    const logAheadMs = found.nowMs - clock.nowMs();
     for (let isFirst = true; !(await hasRoom(log.renew())); isFirst = false) {
       if (isFirst) warn('the disk is full: the server starts when it has room');
       await pause(clock, RETRY_MS);
     }
-    return new DiskStore({ ...options, minLogBytes }, found, log, logAheadMs);
+    return new DiskStore({ ...options, minLogBytes }, found, log);
   }
 
   private constructor(
     options: DiskStoreOptions & { readonly minLogBytes: number },
     found: Recovered,
     log: WriteAheadLog,
-    logAheadMs: number,
   ) {
     const { files, limits, clock, afterThisTurn, minLogBytes, warn, onCommit } = options;
     const { windowMs, onceWindowMs = Infinity } = limits;
@@ -158,7 +155,8 @@ export class DiskStore implements Store {
     this.#identity = copyOf(log.identity);
     this.#idempotencyRecords = found.idempotencyRecords;
     this.#visitors = found.visitors;
-    this.#logAheadMs = logAheadMs;
+    // The log's clock starts only now, because no retry could be answered while `open` waited for the disk.
+    this.#logAheadMs = found.nowMs - Math.floor(options.pauses.runningMs());
     this.#inheritedSuffix = found.isCopy ? undefined : log.identity.suffix;
     this.#log = log;
     const { counters, idempotencyRecords, visitors } = found;
@@ -477,10 +475,10 @@ export class DiskStore implements Store {
 
   /**
    * Returns the time on the log's clock, by which idempotency records and visitors age. This clock advances only while
-   * the server runs, and changing the system clock does not affect it.
+   * the store is open and the process is not paused. It has no relation to the system clock.
    */
   #nowMs(): number {
-    return Math.floor(this.#logAheadMs + this.#options.clock.nowMs());
+    return this.#logAheadMs + Math.floor(this.#options.pauses.runningMs());
   }
 
   /** Makes the store read-only after a failed write, and schedules a repair. Further calls do nothing until then. */

@@ -48,8 +48,6 @@ interface RecoveryOptions {
    */
   readonly nodeId: string | undefined;
   readonly limits: IdempotencyLimits & VisitorLimits;
-  /** Milliseconds since 1970. */
-  readonly wallClockMs: number;
   /** Logs an event that is unusual but not an error. */
   readonly warn: Warn;
   readonly newSuffix: () => number;
@@ -58,16 +56,23 @@ interface RecoveryOptions {
 }
 
 const DEFAULT_NODE_ID = 'node-1';
+/**
+ * The log's clock continues from the latest time in the log, unless that time has reached this limit of 150 years.
+ * Releases before 1.1.8 began a log at the time of the system clock, which may have been far in the future, and the time
+ * of a visit only has room for 191 years (see visitors.ts). The clock of such a log steps back to 0, which gives each of
+ * its idempotency records and visitors a whole new window.
+ */
+const MAX_START_MS = 150 * 365 * 86_400_000;
 
 /**
  * Recovers a data directory. Rejects with a CorruptFile, or with an Error if files are missing or belong to another
  * node.
  */
 export async function recover(files: Files, options: RecoveryOptions): Promise<Recovered> {
-  const { nodeId, limits, wallClockMs, newSuffix, warn, pause } = options;
+  const { nodeId, limits, newSuffix, warn, pause } = options;
   const names = await files.list();
-  const replayed = await replayLog(files, names, limits, wallClockMs, pause);
-  const { counters, idempotencyRecords, visitors } = replayed;
+  const replayed = await replayLog(files, names, limits, pause);
+  const { counters, idempotencyRecords, visitors, latestMs } = replayed;
   const stored: StoredIdentity = replayed.identity ?? firstIdentity(nodeId ?? DEFAULT_NODE_ID);
   if (nodeId !== undefined && nodeId !== stored.nodeId) {
     throw new Error(
@@ -75,9 +80,12 @@ export async function recover(files: Files, options: RecoveryOptions): Promise<R
     );
   }
   const placed = await replaySnapshot(files, names, replayed, stored, pause);
-  const nowMs = Math.min(replayed.latestMs ?? wallClockMs, wallClockMs);
+  const nowMs = latestMs < MAX_START_MS ? latestMs : 0;
   const missing: LogRecord[] = [];
-  if (idempotencyRecords.endAt(nowMs)) missing.push({ timeMs: nowMs });
+  if (nowMs !== latestMs) {
+    idempotencyRecords.endAt(nowMs);
+    missing.push({ timeMs: nowMs });
+  }
   idempotencyRecords.sort(nowMs);
   visitors.sort(nowMs);
   const found = { counters, idempotencyRecords, visitors, nowMs };

@@ -10,7 +10,7 @@ import type { Files } from '../../../common/runtime/files.ts';
 import { Counters } from '../counters.ts';
 import { IdempotencyRecords } from '../idempotency.ts';
 import type { IdempotencyLimits } from '../store.ts';
-import { fromEarlier, latestVisitMs, type VisitorLimits, Visitors } from '../visitors.ts';
+import { fromEarlier, HOUR_MS, latestVisitMs, type VisitorLimits, Visitors } from '../visitors.ts';
 import { ADVICE, CorruptFile, scanFrames } from './frame.ts';
 import { decodeRecord, FORMAT, type LogRecord, type Snapshot, type StoredIdentity } from './record.ts';
 import { bytesOf, readSnapshot, SNAPSHOT_FILE } from './snapshot.ts';
@@ -28,8 +28,8 @@ export interface Replayed {
   readonly counters: Counters;
   readonly idempotencyRecords: IdempotencyRecords;
   readonly visitors: Visitors;
-  /** The latest time recorded in the log, on the log's own clock. Undefined if no record has a time. */
-  readonly latestMs: number | undefined;
+  /** The latest time recorded in the log, on the log's own clock. It is 0 if no record has a time. */
+  readonly latestMs: number;
   /** The server's node id and replica ids as stored in the log, or undefined if there is no log yet. */
   readonly identity: StoredIdentity | undefined;
   /** The last two snapshots that the log has recorded, oldest first. `counters.json` must match one of them. */
@@ -59,17 +59,16 @@ const PAUSE_BYTES = 2 ** 18;
 
 /**
  * Replays the log without changing any file. `names` lists the files in the data directory. Idempotency records that
- * have expired are dropped. Their age is measured against the latest time in the log, or `wallClockMs` if that is
- * earlier. Rejects if a segment is damaged, missing or in a newer format.
+ * have expired are dropped. Their age is measured against the latest time in the log. Rejects if a segment is damaged,
+ * missing or in a newer format.
  */
 export async function replayLog(
   files: Files,
   names: readonly string[],
   limits: IdempotencyLimits & VisitorLimits,
-  wallClockMs: number,
   pause: () => Promise<void>,
 ): Promise<Replayed> {
-  const replay = new Replay(limits, wallClockMs);
+  const replay = new Replay(limits);
   const numbers = names
     .map(segmentNumber)
     .filter((number) => number !== undefined)
@@ -170,15 +169,13 @@ class Replay implements Replayed {
   snapshots: readonly Snapshot[] = [];
   segments: OpenSegment[] = [];
   hasTotals = false;
-  latestMs: number | undefined;
-  readonly #wallClockMs: number;
+  latestMs = 0;
   /** The identity and snapshots as they were before the newest segment, so that `undoBegin` can restore them. */
   #before: Pick<Replay, 'identity' | 'snapshots'> = { identity: undefined, snapshots: [] };
 
-  constructor(limits: IdempotencyLimits & VisitorLimits, wallClockMs: number) {
+  constructor(limits: IdempotencyLimits & VisitorLimits) {
     this.idempotencyRecords = new IdempotencyRecords(limits);
     this.visitors = new Visitors(limits);
-    this.#wallClockMs = wallClockMs;
   }
 
   /** Starts a segment: the records that follow belong to it. */
@@ -236,24 +233,32 @@ class Replay implements Replayed {
     segment: number,
   ): void {
     const visitors = earlierVisitors === undefined ? rest.visitors : fromEarlier(earlierVisitors);
+    let recordMs = 0;
     if (visitors !== undefined) {
       this.visitors.add(visitors);
-      this.latestMs = Math.max(this.latestMs ?? 0, latestVisitMs(visitors));
+      recordMs = latestVisitMs(visitors);
     }
-    for (const [id, record] of idempotencyRecords ?? []) {
-      // An idempotency key can be reused after it expires, and the snapshotter copies old records forward. So an older
-      // record can follow a newer one with the same id, and `restore` keeps the newer of the two.
-      this.idempotencyRecords.restore(id, record, segment);
-      this.latestMs = Math.max(this.latestMs ?? 0, record.timeMs);
+    for (const { timeMs } of idempotencyRecords?.values() ?? []) recordMs = Math.max(recordMs, timeMs);
+    // Releases before 1.1.8 set the log's clock back if the system clock was behind it, and did not always record that.
+    // A record with totals reveals such a step, because its times are those of new requests, and not of copies.
+    if (rest.totals !== undefined) {
+      if (idempotencyRecords?.size) this.#stepBackTo(recordMs);
+      else if (visitors) this.#stepBackTo(recordMs + HOUR_MS - 1);
     }
-    if (nowMs !== undefined) {
-      this.idempotencyRecords.endAt(nowMs);
-      this.latestMs = nowMs;
-    }
+    // An idempotency key can be reused after it expires, and the snapshotter copies old records forward. So an older
+    // record can follow a newer one with the same id, and `restore` keeps the newer of the two.
+    for (const [id, record] of idempotencyRecords ?? []) this.idempotencyRecords.restore(id, record, segment);
+    if (nowMs !== undefined) this.#stepBackTo(nowMs);
+    this.latestMs = nowMs ?? Math.max(this.latestMs, recordMs);
     // Drop expired records as we go, so that replaying a long log does not keep all of them in memory.
-    if (this.latestMs !== undefined) {
-      this.idempotencyRecords.dropExpired(Math.min(this.latestMs, this.#wallClockMs));
-    }
+    this.idempotencyRecords.dropExpired(this.latestMs);
+  }
+
+  /** Sets the log's clock and the times of the idempotency records back to `timeMs`, if they are later. */
+  #stepBackTo(timeMs: number): void {
+    if (timeMs >= this.latestMs) return;
+    this.idempotencyRecords.endAt(timeMs);
+    this.latestMs = timeMs;
   }
 
   /**

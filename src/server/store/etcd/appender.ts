@@ -57,7 +57,7 @@ const MIN_KEYED_WAIT_MS = 1000;
 export type Answer = Exclude<Outcome, ApiError>;
 
 export interface WriteOptions {
-  /** The original arrival time of a request that has already waited elsewhere in this server. */
+  /** The arrival time of a request that may have waited elsewhere in this server, or in its socket during a pause. */
   readonly arrivedMs?: number;
   /** Returns the request as it should be sent now, if that depends on what the server learns while the request waits. */
   readonly revise?: () => Request;
@@ -176,9 +176,7 @@ export class Appender {
    */
   refuse(isChosen: (write: Write) => boolean, error: ApiError): number {
     const refused = [...this.#unanswered].filter((write) => !this.#isPending(write) && isChosen(write));
-    // The error would tell the client that the request did not count, so a retry of a request that did count gets its
-    // original result instead.
-    for (const write of refused) this.#answer(write, this.#log.state.answerTo(write.request) ?? error);
+    for (const write of refused) this.#answerOrFail(write, error);
     return refused.length;
   }
 
@@ -311,11 +309,7 @@ export class Appender {
    */
   #abandon({ writes }: Pending): void {
     this.#pending = undefined;
-    for (const write of writes)
-      this.#answer(
-        write,
-        this.#log.state.answerTo(write.request) ?? unknownOutcome(this.#options.whyUnserved()),
-      );
+    for (const write of writes) this.#answerOrFail(write, unknownOutcome(this.#options.whyUnserved()));
   }
 
   #nextEntry(nowMs: number): Pending | undefined {
@@ -324,7 +318,7 @@ export class Appender {
     let bytes = 0;
     for (const write of this.#unanswered) {
       if (nowMs > write.sendByMs) {
-        this.#answer(write, tooLate(this.#options.whyUnserved()));
+        this.#answerOrFail(write, tooLate('the server was paused or etcd did not answer in time'));
         continue;
       }
       const text = encodeRequest(write.request);
@@ -368,6 +362,14 @@ export class Appender {
 
   #giveUp(write: Write, error: ApiError): void {
     write.reject(this.#isPending(write) ? unknownOutcome(this.#options.whyUnserved()) : error);
+  }
+
+  /**
+   * Fails a write, unless it is a retry of a request that is known to have counted. Such a retry gets its original
+   * result, because an error could make the client believe that the request did not count.
+   */
+  #answerOrFail(write: Write, error: ApiError): void {
+    this.#answer(write, this.#log.state.answerTo(write.request) ?? error);
   }
 
   #answer(write: Write, outcome: Outcome): void {

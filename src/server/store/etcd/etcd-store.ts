@@ -17,6 +17,7 @@ import { ApiError } from '../api-error.ts';
 import type { Counters } from '../counters.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
 import { changesAfter, listPage, namedCounter } from '../named-counter.ts';
+import type { Pauses } from '../pauses.ts';
 import { type OwnerView, withFirstId } from '../retries.ts';
 import { withHashes } from '../state-machine.ts';
 import type {
@@ -47,6 +48,7 @@ import { SharedLog } from './shared-log.ts';
 import { Slots } from './slots.ts';
 
 export interface EtcdStoreOptions extends EndpointsOptions {
+  readonly pauses: Pauses;
   /** How long a request may wait for etcd in total, including retries, before it fails. */
   readonly requestTimeoutMs?: number;
   /** The minimum growth of the log, in bytes, before a new snapshot is written and old entries are deleted. */
@@ -182,8 +184,9 @@ export class EtcdStore implements Store {
   async increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted> {
     this.#checkUpgraded();
     const request = { type: 'increment', increments: withHashes(increments) } as const;
-    if (idempotency?.validOwners === undefined) return this.#append({ ...request, idempotency });
-    const arrivedMs = this.#options.clock.nowMs();
+    const arrivedMs = this.#options.pauses.earliestArrivalMs();
+    if (idempotency?.validOwners === undefined)
+      return this.#append({ ...request, idempotency }, { arrivedMs });
     if (this.#wasTokenRemoved(idempotency.validOwners)) {
       // The log only recognizes a retry under the id of its first attempt. Another server may have appended that attempt a
       // moment ago, with the removed token, so this server reads the log before it chooses the id.
@@ -306,7 +309,7 @@ export class EtcdStore implements Store {
     return sinceMs < this.memory.windowMs || this.#owners.removedOwners(valid).length > 0;
   }
 
-  #append(request: IncrementRequest, options?: WriteOptions): Promise<Counted> {
+  #append(request: IncrementRequest, options: WriteOptions): Promise<Counted> {
     const refusal = this.#refusal;
     if (refusal === undefined) return this.#log.append(request, options);
     // The error would tell the client that the request did not count, so a retry of a request that did count gets its

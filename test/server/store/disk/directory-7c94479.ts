@@ -25,8 +25,6 @@ export interface Retry {
 }
 
 export interface Expected {
-  /** When the server was killed, in milliseconds since 1970. */
-  readonly timeMs: number;
   readonly counters: readonly Shown[];
   readonly retries: readonly Retry[];
 }
@@ -41,7 +39,6 @@ export interface Shown {
 export function expectedOf(name: FixtureName): Expected {
   const json = objectFrom(parseJson(readFileSync(`${FIXTURES}/${name}.json`, 'utf8')));
   return {
-    timeMs: numberFrom(json['timeMs']),
     counters: listFrom(json['counters']).map((counter) => {
       const { key, value, sync } = objectFrom(counter);
       const { nodes, floor } = objectFrom(parseJson(String(sync)));

@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
 import { MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
-import { EPOCH_MS, SimDiskStore, WINDOW_MS } from '../../../support/store/sim-disk-store.ts';
+import { SimDiskStore, WINDOW_MS } from '../../../support/store/sim-disk-store.ts';
 
 const LOG = 'counters-000001.log';
 
@@ -65,111 +64,6 @@ describe('a retry with the same idempotency key', () => {
     expect(await sim.run(sim.addAll(increments, 'batch'))).toEqual(values);
     const next = await restarted(sim);
     expect(await next.run(next.addAll(increments, 'batch'))).toEqual(values);
-  });
-});
-
-const DAY_MS = 86_400_000;
-const YEAR_MS = 365 * DAY_MS;
-
-describe('idempotency keys when the system clock is changed', () => {
-  const clocks: Record<string, number> = {
-    'eleven minutes ahead': 11 * 60_000,
-    'a year ahead': YEAR_MS,
-    'a second back': -1000,
-    'a year back': -YEAR_MS,
-    'to 1970': -EPOCH_MS,
-  };
-
-  /** A machine with an adjustable system clock. The value given to `set` stays in effect across restarts. */
-  class Machine {
-    readonly clock = new VirtualClock();
-    #offsetMs = EPOCH_MS;
-
-    begin(files: MemoryFiles, limits = {}): Promise<SimDiskStore> {
-      const wallClockMs = (): number => Math.max(0, this.#offsetMs + Math.floor(this.clock.nowMs()));
-      return SimDiskStore.begin(files, { clock: this.clock, wallClockMs, limits });
-    }
-
-    /** Sets the system clock to `byMs` milliseconds after the correct time. */
-    set(byMs: number): void {
-      this.#offsetMs = EPOCH_MS + byMs;
-    }
-  }
-
-  test.each(Object.entries(clocks))(
-    'if the clock is set %s while the server runs, a retry is recognized for exactly one window',
-    async (_, byMs) => {
-      const machine = new Machine();
-      const sim = await machine.begin(new MemoryFiles());
-      await sim.run(sim.add('likes', 1, 'once'));
-      machine.set(byMs);
-      await sim.pass(WINDOW_MS - 1);
-      expect(await sim.run(sim.add('likes', 1, 'once'))).toBe(1);
-      await sim.pass(1);
-      expect(await sim.run(sim.add('likes', 1, 'once'))).toBe(2);
-    },
-  );
-
-  test.each(Object.entries(clocks))(
-    'if the clock is set %s while the server is down, a retry is recognized after the restart, and its key expires within a window',
-    async (_, byMs) => {
-      const machine = new Machine();
-      const sim = await machine.begin(new MemoryFiles());
-      await sim.run(sim.add('likes', 1, 'once'));
-      machine.set(byMs);
-      const next = await machine.begin(sim.files.crash(nothing));
-      await next.pass(2000);
-      expect(await next.run(next.add('likes', 1, 'once'))).toBe(1);
-      await next.pass(WINDOW_MS);
-      expect(await next.run(next.add('likes', 1, 'once'))).toBe(2);
-    },
-  );
-
-  test.each(Object.entries(clocks))(
-    'if the clock was set %s and is corrected between two runs, retries are still recognized, and their keys expire within a window',
-    async (_, byMs) => {
-      const machine = new Machine();
-      machine.set(byMs);
-      const sim = await machine.begin(new MemoryFiles());
-      await sim.run(sim.add('likes', 1, 'once'));
-      machine.set(0);
-      const next = await machine.begin(sim.files.crash(nothing));
-      expect(await next.run(next.add('likes', 1, 'once'))).toBe(1);
-      await next.run(next.add('likes', 1, 'later'));
-      machine.set(YEAR_MS + DAY_MS);
-      const last = await machine.begin(next.files.crash(nothing));
-      expect(await last.run(last.add('likes', 1, 'later'))).toBe(2);
-      await last.pass(WINDOW_MS);
-      expect(await last.run(last.add('likes', 1, 'once'))).toBe(3);
-      expect(await last.run(last.add('likes', 1, 'later'))).toBe(4);
-    },
-  );
-
-  test('records from a time when the clock was a year ahead expire within one window, and make room for new keys', async () => {
-    const machine = new Machine();
-    machine.set(YEAR_MS);
-    const limits = { maxIdempotencyRecords: 3 };
-    const sim = await machine.begin(new MemoryFiles(), limits);
-    await sim.run(Promise.all(['a', 'b', 'c'].map((id) => sim.add('likes', 1, id))));
-    machine.set(0);
-    const next = await machine.begin(sim.files.crash(nothing), limits);
-    expect(await next.run(next.add('likes', 1, 'd'))).toBe('too_many_idempotency_keys');
-    await next.pass(WINDOW_MS);
-    expect(await next.run(next.add('likes', 1, 'd'))).toBe(4);
-  });
-
-  test('a record ages by the time that the server has run, and not by the time that it was stopped', async () => {
-    const machine = new Machine();
-    const sim = await machine.begin(new MemoryFiles());
-    await sim.run(sim.add('likes', 1, 'once'));
-    await sim.pass(WINDOW_MS - 1000);
-    await sim.run(sim.store.close());
-    machine.set(DAY_MS);
-    const next = await machine.begin(sim.files);
-    await next.pass(999);
-    expect(await next.run(next.add('likes', 1, 'once'))).toBe(1);
-    await next.pass(1);
-    expect(await next.run(next.add('likes', 1, 'once'))).toBe(2);
   });
 });
 

@@ -8,12 +8,7 @@ import { below, streams } from '../../../../src/common/sim/random.ts';
 import type { Increment } from '../../../../src/server/store/store.ts';
 import { copyOf } from './directory-7c94479.ts';
 import { look } from '../../../support/store/data-directory.ts';
-import {
-  EPOCH_MS,
-  SimDiskStore,
-  type SimDiskStoreOptions,
-  WINDOW_MS,
-} from '../../../support/store/sim-disk-store.ts';
+import { SimDiskStore, type SimDiskStoreOptions, WINDOW_MS } from '../../../support/store/sim-disk-store.ts';
 import { type Choose, DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 
 const [FIRST, SECOND, THIRD] = ['counters-000001.log', 'counters-000002.log', 'counters-000003.log'];
@@ -222,7 +217,6 @@ describe('a truncation of several segments', () => {
   }
 
   const KEYS = ['likes', 'views', 'visits'];
-  const wallClockMs = (): number => EPOCH_MS + WINDOW_MS;
   const acknowledged: Acknowledged[] = [];
   let start = new MemoryFiles();
   let values: readonly number[] = [];
@@ -279,11 +273,11 @@ describe('a truncation of several segments', () => {
 
   /** Restarts twice: on these files, and after the restarted server has truncated the log itself. */
   async function expectRestartsToBeExact(files: MemoryFiles, when: string): Promise<void> {
-    const sim = await SimDiskStore.begin(files, { minLogBytes, wallClockMs });
+    const sim = await SimDiskStore.begin(files, { minLogBytes });
     await expectNoRetryToCount(sim, when);
     await sim.run(sim.add('other'));
     await sim.run(sim.store.close());
-    const next = await SimDiskStore.begin(files.crash(nothing), { wallClockMs });
+    const next = await SimDiskStore.begin(files.crash(nothing));
     await expectNoRetryToCount(next, `${when}, and a second truncation`);
     next.end();
   }
@@ -298,7 +292,7 @@ describe('a truncation of several segments', () => {
       const files = start.clone();
       // A log that is too large is truncated as soon as the store opens, so hold the snapshot until the hook is in place.
       const release = files.hold('create counters.json.tmp');
-      const sim = await SimDiskStore.begin(files, { ...options, wallClockMs });
+      const sim = await SimDiskStore.begin(files, options);
       await sim.pass(200);
       const random = streams(1)('delays');
       files.before = async (operation) => {
@@ -348,7 +342,7 @@ describe('a truncation of several segments', () => {
         await sim.run(sim.store.close());
         await expectRestartsToBeExact(sim.files.crash(nothing), `a failure of "${failed}"`);
         for (const left of kills) {
-          const next = await SimDiskStore.begin(left, { wallClockMs });
+          const next = await SimDiskStore.begin(left);
           await expectNoRetryToCount(next, `a failure of "${failed}", and a kill`);
           next.end();
         }
