@@ -1,5 +1,4 @@
 /** Quotes errors from the stderr of nodes, which are often the best evidence of what went wrong. */
-import { lastReason, linesOfReason } from '../hosts/process-host.ts';
 import type { Trace } from '../run/trace.ts';
 import { shownInFull } from '../run/words.ts';
 import { because, type Finding } from './causes.ts';
@@ -13,20 +12,9 @@ export const quoted = (line: string): string =>
       .trim(),
   )}”`;
 
-/** Matches what `go run`, npm and Bun print after any program that has failed. */
-const TRAILER = /^(?:exit status \d|npm (?:error|ERR!)|Bun v\d|error: script ")/;
-
-/**
- * Quotes the line of stderr that is most likely to say why a node exited: the last line that names an error, or else
- * the last line that is not indented like a stack frame. A panic in Rust has two such lines. Returns undefined if no
- * node exited, or it wrote no such line.
- */
-export function exitReason({ stopped }: Pick<Trace, 'stopped'>): string | undefined {
-  if (stopped?.kind !== 'exit') return undefined;
-  const own = stopped.stderr.filter((each) => !TRAILER.test(each));
-  const line = lastReason(own) ?? own.findLast((each) => /^\S/.test(each));
-  return line === undefined ? undefined : quoted(linesOfReason(line, own).join(' '));
-}
+/** Quotes the reason for which a node exited. Returns undefined if no node exited, or its stderr gives no reason. */
+export const exitReason = ({ stopped }: Pick<Trace, 'stopped'>): string | undefined =>
+  stopped?.kind === 'exit' && stopped.reason !== undefined ? quoted(stopped.reason) : undefined;
 
 /**
  * Returns a finding that quotes the last error that a running node wrote to stderr. Nodes in `suspects` are preferred.

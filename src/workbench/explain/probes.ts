@@ -41,7 +41,7 @@ export interface Reaction {
   readonly reply: Body | undefined;
   /** What happened if there was no reply: the node exited saying that it has no handler, exited, or stayed silent. */
   readonly fate: 'no handler' | 'exited' | 'silent';
-  /** If the node exited, the quoted line of its stderr that gives the reason. Undefined if there is no such line. */
+  /** If the node exited, the quoted reason from its stderr. Undefined if stderr gives no reason. */
   readonly reason: string | undefined;
 }
 

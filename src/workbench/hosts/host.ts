@@ -23,7 +23,7 @@ export interface Host {
   endInput?(): void;
   /** Returns the output that the node has written since its last newline, if any. Only processes have this method. */
   unfinished?(): Unfinished | undefined;
-  /** Returns the last line of the node's stderr that looks like an error. Only processes have this method. */
+  /** Returns the last error in the node's stderr, as one line. Only processes have this method. */
   lastError?(): string | undefined;
   /** Whether the node has read nothing since the last message was written to its stdin. Only known in lockstep. */
   hasUnread?(): boolean;
@@ -68,6 +68,8 @@ export interface Exit {
   readonly status: number | undefined;
   /** The last lines of the process's stderr. */
   readonly stderr: readonly string[];
+  /** The part of stderr that most likely says why the process exited, as one line. Undefined if there is none. */
+  readonly reason?: string | undefined;
 }
 
 /** Starts the node `nodeId`. It is called again with the same id when a killed node restarts. */

@@ -15,6 +15,7 @@ import { Gate } from '../../common/sim/process-clock.ts';
 import { type Host, type HostEvents, StartError, type Unfinished } from './host.ts';
 import { receiveLine, toJson } from './node-lines.ts';
 import { temporaryFolder } from './files.ts';
+import { lastReason, stderrAtExit } from './stderr-reason.ts';
 
 interface ProcessHostOptions {
   /** The program, started once per node. */
@@ -44,7 +45,6 @@ export interface ProcessHost extends Host {
 
 export type StartProcess = (nodeId: string, events: HostEvents) => ProcessHost;
 
-const STDERR_LINES_SHOWN = 10;
 /** How long to wait for the rest of a node's output after its process has exited. */
 const LAST_OUTPUT_MS = 200;
 
@@ -80,7 +80,7 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
     const reportEnd = (): void => {
       if (killed) return;
       killed = true;
-      const exit = { status: child.exitCode ?? undefined, stderr: stderrExcerpt(logFile) };
+      const exit = { status: child.exitCode ?? undefined, ...stderrAtExit(lastLinesOf(logFile)) };
       events.onEnd(`${describeEnd(child)}${mistakeIn(bin, wasRefused)}${quoted(exit.stderr)}`, exit);
     };
     child.once('close', reportEnd);
@@ -280,42 +280,11 @@ function partOf(path: string, part: 'start' | 'end'): Buffer {
   }
 }
 
-/** Matches the line that names the error when a program in Go, JavaScript, Python, Java, PHP, Rust or Ruby crashes. */
-const REASON =
-  /^[\s|]*(?:(?:panic|(?:PHP )?[Ff]atal error|[\w.$]*(?:Error|Exception))\b.*:|(?:Exception in thread ".*" )?[\w.$]+(?:Error|Exception)$|thread '.*'.* panicked at|\S+:\d+:in .*\([\w:]+\)$)/;
-
-/**
- * Matches the start of an error in Deno and Bun, whose first stack frame follows within four lines. A line that only
- * begins with "error:" may be part of a program's ordinary log.
- */
-const LOWER_CASE_REASON = /^error: (?:Uncaught |(?:.*\n){1,4}\s+at )/;
-
 /** Returns the last lines of a log, without colours. Deno writes those even to a file. */
 const lastLinesOf = (logFile: string): string[] =>
   stripVTControlCharacters(String(partOf(logFile, 'end')))
     .trimEnd()
     .split('\n');
-
-/** Returns the last of the lines that names an error, such as "TypeError: x is not a function". */
-export const lastReason = (lines: readonly string[]): string | undefined =>
-  lines.findLast(
-    (line, at) => REASON.test(line) || LOWER_CASE_REASON.test(lines.slice(at, at + 5).join('\n')),
-  );
-
-/** Returns the lines that belong to `reason`, which is one of `lines`. Rust puts the message of a panic on a second line. */
-export function linesOfReason(reason: string, lines: readonly string[]): string[] {
-  const at = lines.lastIndexOf(reason);
-  return lines.slice(at, at + (/ panicked at .*:$/.test(reason) ? 2 : 1));
-}
-
-function stderrExcerpt(logFile: string): string[] {
-  const all = lastLinesOf(logFile);
-  const lines = all.slice(-STDERR_LINES_SHOWN);
-  // Go, JavaScript and Rust print the error before a long stack trace, so it may not be among the last lines.
-  const reason = lastReason(all);
-  const missing = reason === undefined || lines.includes(reason) ? [] : linesOfReason(reason, all);
-  return [...missing, ...lines.slice(missing.length)];
-}
 
 const quoted = (stderr: readonly string[]): string =>
   stderr.join('') === ''

@@ -11,6 +11,7 @@ import { smallestLines, smallestRun } from '../../../src/workbench/explain/small
 import { storyOf } from '../../../src/workbench/explain/story.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { ExactNumber } from '../../../src/workbench/hosts/node-lines.ts';
+import { stderrAtExit } from '../../../src/workbench/hosts/stderr-reason.ts';
 import { planFrom } from '../../../src/workbench/run/plan.ts';
 import type { Event } from '../../../src/workbench/run/trace.ts';
 import { causeOf, traceOf } from '../challenges/histories.ts';
@@ -207,7 +208,7 @@ const exitingAt =
           ...host,
           deliver(message) {
             if (message.body['type'] === type)
-              queueMicrotask(() => events.onEnd(text, { status: 1, stderr }));
+              queueMicrotask(() => events.onEnd(text, { status: 1, ...stderrAtExit(stderr) }));
             else host.deliver(message);
           },
         };

@@ -5,7 +5,7 @@ import { pause } from '../../../src/common/runtime/clock.ts';
 import { exitReason } from '../../../src/workbench/causes/stderr.ts';
 import { diagramOf, smallestRun } from '../../../src/workbench/explain/smallest-run.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
-import { lastReason } from '../../../src/workbench/hosts/process-host.ts';
+import { lastReason, stderrAtExit } from '../../../src/workbench/hosts/stderr-reason.ts';
 import { smallestPicture } from '../../../src/workbench/report/messages.ts';
 import { standalone } from '../../../src/workbench/report/svg.ts';
 import { traceOf } from '../challenges/histories.ts';
@@ -74,7 +74,7 @@ test.each([
   ['npm start', 'no key', '$\nnpm error Lifecycle script `start` failed with error:\nnpm error code 1'],
 ])('the reason for an exit is found in the stderr of %s', (_, reason, text) => {
   const stderr = text.replace('$', reason).split('\n');
-  const stopped = { kind: 'exit', node: 'n0', text: '', status: 1, stderr } as const;
+  const stopped = { kind: 'exit', node: 'n0', text: '', status: 1, ...stderrAtExit(stderr) } as const;
   expect(exitReason({ ...traceOf([]), stopped })).toBe(`“${reason}”`);
 });
 

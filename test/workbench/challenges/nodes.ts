@@ -12,6 +12,7 @@ import {
 } from '../../../src/workbench/commands/maelstrom-flags.ts';
 import { simulate } from '../../../src/workbench/explain/simulation.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
+import { stderrAtExit } from '../../../src/workbench/hosts/stderr-reason.ts';
 
 export interface Ports {
   readonly node: string;
@@ -68,7 +69,7 @@ export const hosted =
             (error) =>
               onEnd(`exited with status 1\nThe end of its stderr:\n  ${error}`, {
                 status: 1,
-                stderr: [String(error)],
+                ...stderrAtExit([String(error)]),
               }),
           );
         },

@@ -362,3 +362,17 @@ if body["type"] == "echo": return {"type": "echo_ok", "echo": body["echo"]}`,
     );
   },
 );
+
+test('the note quotes two errors from anyhow separately if only their causes differ', async () => {
+  const path = program(
+    'two-causes',
+    `cause = {"send": "unexpected message", "poll": "invalid digit"}.get(body["type"])
+if cause: sys.exit("Error: step failed\\n\\nCaused by:\\n    " + cause + "\\n\\nStack backtrace:" + 40 * "\\n   1: frame")
+if body["type"] == "init": return {"type": "init_ok"}
+if body["type"] == "echo": return {"type": "echo_ok", "echo": body["echo"]}`,
+  );
+  expect((await explain(path, '--json')).stderr.match(/“.*?”/g)).toEqual([
+    '“Error: step failed: unexpected message”',
+    '“Error: step failed: invalid digit”',
+  ]);
+});
