@@ -77,10 +77,12 @@ const PRINTED_BODY = new RegExp(String.raw`(?<!^“)\{${BALANCED}msg_id${BALANCE
 
 /**
  * Removes what only identifies the request from a reason: its body, its type together with the fields that Rust prints
- * after the type, and the id of Rust's thread. Anything else, such as a line number, may distinguish two crashes.
+ * after the type, the place in the request at which serde_json stopped, and the id of Rust's thread. Anything else, such
+ * as a line number in the source, may distinguish two crashes.
  */
 const withoutRequest = (reason: string, type: string): string =>
   reason
     .replace(PRINTED_BODY, '')
     .replaceAll(new RegExp(String.raw`\b${type}\b(?: \{${BALANCED}\})?`, 'gi'), '')
+    .replace(/ at line \d+ column \d+/, '')
     .replace(/\(\d+\) panicked/, 'panicked');

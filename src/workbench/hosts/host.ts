@@ -66,7 +66,7 @@ export interface HostEvents {
 export interface Exit {
   /** The exit status, or undefined if a signal ended the process or it never started. */
   readonly status: number | undefined;
-  /** The last lines of the process's stderr. */
+  /** An excerpt of the process's stderr: its last error and its last lines. */
   readonly stderr: readonly string[];
   /** The part of stderr that most likely says why the process exited, as one line. Undefined if there is none. */
   readonly reason?: string | undefined;

@@ -7,12 +7,17 @@
  */
 import type { Exit } from './host.ts';
 
-/** The number of lines in the excerpt of a node that has exited. */
+/** The number of lines of the log that are shown for a node that has exited. */
 const EXCERPT_LINES = 10;
-/** A longer error keeps only its first and last lines. The last of anyhow's causes is the most specific. */
+/**
+ * An error with many lines keeps only its first and last lines, which leaves room for more in the excerpt. The last of
+ * anyhow's causes is the most specific.
+ */
 const KEPT_LINES = { first: 4, last: 3 };
 /** How many lines are searched for the end of a message in Rust. */
 const MAX_MESSAGE_LINES = 50;
+/** A heading of anyhow that follows more unindented lines than this most likely belongs to a later entry of the log. */
+const MAX_CONTEXT_LINES = 2;
 
 /** Matches the line that names the error when a program in Go, JavaScript, Python, Java, PHP, Rust or Ruby crashes. */
 const REASON =
@@ -24,57 +29,73 @@ const REASON =
  */
 const LOWER_CASE_REASON = /^error: (?:Uncaught |(?:.*\n){1,4}\s+at )/;
 
-/** Matches what `go run`, npm and Bun print after any program that has failed, and the heading of a backtrace. */
-const TRAILER = /^(?:exit status \d|npm (?:error|ERR!)|Bun v\d|error: script "|Stack backtrace:$)/;
+/** Matches what `go run`, npm and Bun print after any program that has failed. */
+const TRAILER = /^(?:exit status \d|npm (?:error|ERR!)|Bun v\d|error: script ")/;
 
 const PANIC = /thread '.*'.* panicked at/;
-const CAUSES_HEADING = 'Caused by:';
-/** Matches the lines that Rust and anyhow print after a message. */
-const AFTER_MESSAGE = /^(?:Caused by:$|[Ss]tack backtrace:$|note: run with `RUST_BACKTRACE)/;
+const AFTER_PANIC = /^(?:stack backtrace:$|note: run with `RUST_BACKTRACE)/;
+/** Matches the message of a panic that only passes on an earlier one, when a thread is joined or its mutex is locked. */
+const PASSED_ON = /: (?:Any|PoisonError) \{ \.\. \}/;
+const ANYHOW_HEADING = /^(?:Caused by|Stack backtrace):$/;
 const FRAME = /^\s+(?:\d+:|at) /;
+/** Matches a cause, or a value of `assert_eq!`. A single space is not enough, because loggers pad " INFO" with one. */
+const CONTINUATION = /^(?: {2}| right: )/;
 
-const isIndented = (line: string): boolean => /^\s/.test(line);
+const isUnindented = (line: string): boolean => /^\S/.test(line);
 
-/** An error in a log: the index of its first line, and those of its lines that give the reason. */
 interface LoggedError {
+  /** The index of the error's first line in the log. `end` is the index after its message and causes. */
   readonly start: number;
+  readonly end: number;
+  /** The lines to show. */
   readonly lines: readonly string[];
 }
 
 /** Returns the last error in a log as one line, such as "TypeError: x is not a function", or undefined if there is none. */
 export function lastReason(log: readonly string[]): string | undefined {
-  const error = lastErrorIn(log);
+  const error = lastNamedError(log);
   return error && inOneLine(error);
 }
 
-/**
- * Returns the excerpt and the reason for a node that has exited. If the log names no error, the reason is the last line
- * that is not indented like a stack frame.
- */
+/** Returns the excerpt and the reason for a node that has exited. */
 export function stderrAtExit(log: readonly string[]): Omit<Exit, 'status'> {
-  const last = log.slice(-EXCERPT_LINES);
-  const error = lastErrorIn(log);
-  if (error === undefined)
-    return { stderr: last, reason: log.findLast((line) => /^\S/.test(line) && !TRAILER.test(line)) };
+  const error = lastNamedError(log) ?? lastMessage(log);
+  const reason = error && inOneLine(error);
+  if (error === undefined || error.start >= log.length - EXCERPT_LINES)
+    return { stderr: log.slice(-EXCERPT_LINES), reason };
   // Go, JavaScript and Rust print the error before a long stack trace, so it may not be among the last lines.
-  if (error.start >= log.length - EXCERPT_LINES) return { stderr: last, reason: inOneLine(error) };
-  const after = log.slice(endOfError(log, error.start)).slice(error.lines.length - EXCERPT_LINES);
-  return { stderr: [...error.lines, ...after], reason: inOneLine(error) };
+  const room = EXCERPT_LINES - error.lines.length;
+  const after = log.slice(error.end);
+  return {
+    stderr: [...error.lines, ...(after.length > room ? ['…', ...after.slice(-room)] : after)],
+    reason,
+  };
 }
 
-function lastErrorIn(log: readonly string[]): LoggedError | undefined {
-  let start: number | undefined;
-  let end = 0;
-  // The search goes forwards and skips the rest of each error, because a message or a cause can look like an error too.
-  for (let at = 0; at < log.length; at = Math.max(at + 1, end)) {
-    // A program that prints an error from anyhow itself can begin the line with any text.
-    const hasCauses = log[at + 1] === '' && log[at + 2] === CAUSES_HEADING;
-    if (!hasCauses && !namesError(log, at)) continue;
-    start = at;
-    end = endOfError(log, at);
+function lastNamedError(log: readonly string[]): LoggedError | undefined {
+  let last: LoggedError | undefined;
+  for (let at = 0; at < log.length; at++) {
+    if (!namesError(log, at)) continue;
+    const error = errorAt(log, at);
+    if (last === undefined || !PASSED_ON.test(inOneLine(error))) last = error;
+    // Skip the rest of the error, because a message or a cause can look like an error too.
+    at = error.end - 1;
   }
-  if (start === undefined) return undefined;
-  return { start, lines: shortened(log.slice(start, end).filter((line) => line.trim() !== '')) };
+  return last;
+}
+
+/**
+ * Finds what a node printed just before it exited, if it did not name an error. That is the last unindented line, if the
+ * line is in the excerpt or is only followed by anyhow's causes and backtrace.
+ */
+function lastMessage(log: readonly string[]): LoggedError | undefined {
+  const at = log.findLastIndex(
+    (line) => isUnindented(line) && !TRAILER.test(line) && !ANYHOW_HEADING.test(line),
+  );
+  if (at === -1) return undefined;
+  const rest = log.slice(at);
+  const isAtEnd = rest.length <= EXCERPT_LINES || rest.some((line) => ANYHOW_HEADING.test(line));
+  return isAtEnd ? errorAt(log, at) : undefined;
 }
 
 function namesError(log: readonly string[], at: number): boolean {
@@ -83,13 +104,18 @@ function namesError(log: readonly string[], at: number): boolean {
   return REASON.test(line) || LOWER_CASE_REASON.test(log.slice(at, at + 5).join('\n'));
 }
 
-/** Returns the index after the message and the causes of the error that begins at `start`. */
-function endOfError(log: readonly string[], start: number): number {
-  const end = endOfMessage(log, start);
+function errorAt(log: readonly string[], start: number): LoggedError {
+  let end = endOfMessage(log, start);
   const heading = skip(log, end, (line) => line === '');
-  return log[heading] === CAUSES_HEADING ? skip(log, heading + 1, isIndented) : end;
+  if (log[heading] === 'Caused by:') end = skip(log, heading + 1, (line) => CONTINUATION.test(line));
+  return { start, end, lines: shortened(log.slice(start, end).filter((line) => line.trim() !== '')) };
 }
 
+/**
+ * Returns the index after the message of the error that begins at `start`. A message can have several lines if it is a
+ * panic, or if it begins with "Error: ", which Rust prints when `main` returns an error. Such a message ends where Rust
+ * or anyhow begin their own text, such as a backtrace.
+ */
 function endOfMessage(log: readonly string[], start: number): number {
   const first = log[start] ?? '';
   const isPanic = PANIC.test(first);
@@ -98,11 +124,15 @@ function endOfMessage(log: readonly string[], start: number): number {
   const hasMessageBelow = isPanic && first.endsWith(':') && !FRAME.test(log[start + 1] ?? '');
   const rest = start + (hasMessageBelow ? 2 : 1);
   for (let at = rest; at < Math.min(log.length, start + MAX_MESSAGE_LINES) && !namesError(log, at); at++) {
-    if (AFTER_MESSAGE.test(log[at] ?? '')) return at;
+    const line = log[at] ?? '';
+    if (AFTER_PANIC.test(line)) return at;
+    if (!ANYHOW_HEADING.test(line)) continue;
+    if (log.slice(rest, at).filter(isUnindented).length <= MAX_CONTEXT_LINES) return at;
+    break;
   }
   // Rust prints its note about backtraces only for the first panic of a process. Nothing marks the end of a later panic,
-  // and the program's ordinary log follows it. So only indented lines are added, such as the values of `assert_eq!`.
-  return isPanic ? skip(log, rest, (line) => isIndented(line) && !FRAME.test(line)) : rest;
+  // and the program's ordinary log follows it, so only indented lines are added.
+  return isPanic ? skip(log, rest, (line) => CONTINUATION.test(line) && !FRAME.test(line)) : rest;
 }
 
 /** Returns the index of the first line from `start` on for which `isSkipped` is false. */

@@ -374,6 +374,12 @@ describe('the note about skipped challenges', () => {
       "got {'body': {'msg_id': 1}}",
       "got {'body': {'delta': {}, 'msg_id': 1}}",
     ],
+    [
+      1,
+      'errors of serde_json',
+      'unknown variant `read` at line 1 column 52',
+      'unknown variant `add` at line 1 column 61',
+    ],
     [1, 'the same error', 'Cannot read properties of null', 'Cannot read properties of null'],
     [
       1,

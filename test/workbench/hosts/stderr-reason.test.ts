@@ -14,10 +14,10 @@ const frames = (count: number): string =>
 /** Checks the reason of a node that keeps running and logging, and the reason and excerpt of a node that exits. */
 function expectReason(text: string, reason: string): void {
   const log = `Error: an earlier one\n\nStack backtrace:${frames(1)}\nreceived add\n${text}`.split('\n');
-  expect(lastReason([...log, 'received read'])).toBe(reason);
+  expect(lastReason([...log, ' INFO received read'])).toBe(reason);
   const exit = stderrAtExit(log);
   expect(exit.reason).toBe(reason);
-  expect(exit.stderr.length).toBeLessThanOrEqual(10);
+  expect(exit.stderr.filter((line) => line !== '…').length).toBeLessThanOrEqual(10);
   expect(exit.stderr.join('\n').split(reason.slice(-7))).toHaveLength(2);
 }
 
@@ -67,7 +67,7 @@ describe.each([0, 2, 3, 40])('the reason for an error from anyhow with %i stack 
       `Error: add\n{}\n${CAUSES}`,
       'Error: add {}: parsing the total: invalid digit',
     ],
-    ['a prefix of its own', `n0 failed${CAUSES}`, 'n0 failed: parsing the total: invalid digit'],
+
     [
       '100 causes',
       `Error: add\n\nCaused by:${many}`,
@@ -77,7 +77,10 @@ describe.each([0, 2, 3, 40])('the reason for an error from anyhow with %i stack 
     expectReason(text + after, reason);
   });
 
-  test('is the message, if a program prints an error without causes itself and exits', () => {
+  test('is found if a program prints the error itself and exits', () => {
+    expect(stderrAtExit(`add${CAUSES}${after}`.split('\n')).reason).toBe(
+      'add: parsing the total: invalid digit',
+    );
     expect(stderrAtExit(`no such key${after}`.split('\n')).reason).toBe('no such key');
   });
 });
@@ -87,4 +90,16 @@ test.each([
   ['Java', 'java.lang.IllegalStateException: no key', '\n\tat A.f(A.java:1)\nCaused by: java.io.IOException'],
 ])('the reason for an error in %s is a single line', (_, line, after) => {
   expectReason(line + after, line);
+});
+
+test.each([
+  ['a warning with causes', `${'received gossip\n'.repeat(3)}WARN retrying${CAUSES}`],
+  ['the panic of a thread that joins it', `${PANIC}\nunwrap on an Err value: Any { .. }`],
+  ['a panic at its poisoned mutex', `${PANIC}\nlock failed: PoisonError { .. }`],
+])('the reason for a panic is neither hidden nor changed by %s', (_, later) => {
+  expectReason(`${PANIC}\nno such key\n${later}`, `${PANIC} no such key`);
+});
+
+test('an ordinary log line long before an exit is not taken for its reason', () => {
+  expect(stderrAtExit(`received add${frames(6)}`.split('\n')).reason).toBeUndefined();
 });
