@@ -24,6 +24,9 @@ export const backgroundClock: Clock = {
   },
 };
 
+/** The total time for which the event loop has had nothing to do, and has waited for input or for a timer. */
+export const idleMs = (): number => performance.nodeTiming.idleTime;
+
 /** Reads the system's monotonic clock, in ms. Unlike `systemClock`, its values can be compared between processes. */
 export const machineMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 

@@ -7,6 +7,7 @@ import type { Log } from '../../common/runtime/log.ts';
 import {
   afterThisTurn,
   backgroundClock,
+  idleMs,
   systemClock,
   systemRandom,
   wallClockMs,
@@ -43,7 +44,7 @@ export async function startDiskEngine(
   const lock = await lockDirectory(dataDir, bootId).catch(explain);
   const store = await DiskStore.open({
     ...system,
-    pauses: watchForPauses(backgroundClock),
+    pauses: watchForPauses(backgroundClock, idleMs),
     files,
     nodeId,
     limits,

@@ -3,7 +3,13 @@ import { hostname } from 'node:os';
 import { formatAddress } from '../cluster/address.ts';
 import { asError } from '../../common/runtime/error.ts';
 import type { Log } from '../../common/runtime/log.ts';
-import { afterThisTurn, backgroundClock, systemClock, systemRandom } from '../../common/runtime/system.ts';
+import {
+  afterThisTurn,
+  backgroundClock,
+  idleMs,
+  systemClock,
+  systemRandom,
+} from '../../common/runtime/system.ts';
 import { type Figure, labelsText } from '../http/metrics.ts';
 import type { EndpointsOptions } from '../store/etcd/endpoints.ts';
 import { type EtcdStatistics, EtcdStore } from '../store/etcd/etcd-store.ts';
@@ -31,7 +37,7 @@ export async function startEtcdEngine(
   let hasFailed = false;
   const store = await EtcdStore.open({
     ...endpointsOptionsFor(etcd, options, warn),
-    pauses: watchForPauses(backgroundClock),
+    pauses: watchForPauses(backgroundClock, idleMs),
     nodeId,
     at: formatAddress({ host: hostname(), port }),
     limits,

@@ -8,6 +8,9 @@
  *
  * A process is not notified of a pause. A timer therefore reads the clock at short intervals, and a long gap between two
  * readings is a pause. A blocked event loop leaves the same gap, and has the same effect on waiting requests.
+ *
+ * The requests that arrive during a pause are its *backlog*. Reading thousands of them can take many seconds, and the
+ * process only knows that it has read them all when it has been idle for a moment.
  */
 import type { Clock } from '../../common/runtime/clock.ts';
 
@@ -16,7 +19,7 @@ export interface Pauses {
   runningMs(): number;
   /**
    * Returns the earliest time on the clock at which a request that is read now may have arrived. That is the beginning of
-   * a pause if the process has only just resumed, and otherwise the present time.
+   * a pause whose backlog may still be waiting, and otherwise the present time.
    */
   earliestArrivalMs(): number;
 }
@@ -24,31 +27,46 @@ export interface Pauses {
 const TICK_MS = 250;
 /** A longer gap between two readings is a pause. No idempotency window is shorter than this. */
 const MAX_GAP_MS = 1000;
+/** A backlog is assumed for at least this long, because a request can wait behind another one on its connection. */
+const MIN_BACKLOG_MS = 5000;
 /**
- * The time that a server gets to read the requests that arrived during a pause, which is 5 s. It is counted in ticks of
- * the timer, so that a second pause does not use it up.
+ * A server under full load is never idle, so its backlog is taken to be read when both of these limits are reached. The
+ * ticks of the timer make sure that the server has really run, and has not spent the whole time in a second pause.
  */
-const BACKLOG_TICKS = 5000 / TICK_MS;
+const MAX_BACKLOG = { ms: 60_000, ticks: 20 };
 
-/** Starts to watch for pauses. The timer never ends, so pass a clock whose timers do not keep the process alive. */
-export function watchForPauses(clock: Clock): Pauses {
+interface Pause {
+  readonly beganMs: number;
+  /** The readings at the end of the pause. */
+  readonly end: { readonly ms: number; readonly ticks: number; readonly idleMs: number };
+}
+
+/**
+ * Starts to watch for pauses. The timer never ends, so pass a clock whose timers do not keep the process alive. `idleMs`
+ * returns the total time for which the process has had nothing to do.
+ */
+export function watchForPauses(clock: Clock, idleMs: () => number): Pauses {
   let lastMs = clock.nowMs();
   let runningMs = lastMs;
   let ticks = 0;
-  /** The pauses whose requests may still be waiting, oldest first. */
-  let recent: { readonly beganMs: number; readonly untilTick: number }[] = [];
+  /** The pauses whose backlog may still be waiting, oldest first. */
+  const recent: Pause[] = [];
 
+  const isBacklogRead = ({ end }: Pause): boolean =>
+    idleMs() > end.idleMs
+      ? lastMs - end.ms >= MIN_BACKLOG_MS
+      : lastMs - end.ms >= MAX_BACKLOG.ms && ticks - end.ticks >= MAX_BACKLOG.ticks;
   // Each method calls this too, because a process that resumes can handle requests before it runs its timers.
   const readClock = (): void => {
     const nowMs = clock.nowMs();
-    if (nowMs - lastMs > MAX_GAP_MS) recent.push({ beganMs: lastMs, untilTick: ticks + BACKLOG_TICKS });
-    else runningMs += nowMs - lastMs;
+    if (nowMs - lastMs <= MAX_GAP_MS) runningMs += nowMs - lastMs;
+    else recent.push({ beganMs: lastMs, end: { ms: nowMs, ticks, idleMs: idleMs() } });
     lastMs = nowMs;
+    while (recent[0] !== undefined && isBacklogRead(recent[0])) recent.shift();
   };
   const tick = (): void => {
     readClock();
     ticks++;
-    recent = recent.filter(({ untilTick }) => ticks <= untilTick);
     clock.after(TICK_MS, tick);
   };
   clock.after(TICK_MS, tick);

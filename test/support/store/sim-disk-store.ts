@@ -64,7 +64,7 @@ export class SimDiskStore {
       ...(minLogBytes === undefined ? {} : { minLogBytes }),
       clock: own,
       random: streams(1)(`store ${++runs}`),
-      pauses: watchesForPauses ? watchForPauses(own) : ignorePauses(own),
+      pauses: watchesForPauses ? watchForPauses(own, () => own.nowMs()) : ignorePauses(own),
       afterThisTurn: (task) => void own.after(0, task),
       warn: (text) => sim.warnings.push(text),
       onFailure: (error) => sim.failures.push(error),

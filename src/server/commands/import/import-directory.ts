@@ -11,7 +11,13 @@ import { asError } from '../../../common/runtime/error.ts';
 import type { Files } from '../../../common/runtime/files.ts';
 import { uniqueIntegers } from '../../../common/runtime/random.ts';
 import { showProgress } from '../../../common/runtime/status-line.ts';
-import { afterThisTurn, backgroundClock, systemClock, systemRandom } from '../../../common/runtime/system.ts';
+import {
+  afterThisTurn,
+  backgroundClock,
+  idleMs,
+  systemClock,
+  systemRandom,
+} from '../../../common/runtime/system.ts';
 import { type Directory, readDirectory } from '../../data-directory.ts';
 import { DiskStore } from '../../store/disk/disk-store.ts';
 import { lockDirectory } from '../../store/disk/lock.ts';
@@ -97,7 +103,7 @@ async function withOwnReplicaId(files: Files, found: Directory): Promise<Directo
     },
     clock: systemClock,
     random: systemRandom,
-    pauses: watchForPauses(backgroundClock),
+    pauses: watchForPauses(backgroundClock, idleMs),
     afterThisTurn,
     warn: say,
     onFailure: (error) => say(`the disk has failed: ${asError(error).message}`),

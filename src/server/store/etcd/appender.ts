@@ -318,7 +318,7 @@ export class Appender {
     let bytes = 0;
     for (const write of this.#unanswered) {
       if (nowMs > write.sendByMs) {
-        this.#answerOrFail(write, tooLate('the server was paused or etcd did not answer in time'));
+        this.#answerOrFail(write, tooOld(this.#options.whyUnserved()));
         continue;
       }
       const text = encodeRequest(write.request);
@@ -392,3 +392,8 @@ export class Appender {
 const endsUpgrade = ({ request }: Write): boolean => request.type === 'upgraded';
 
 const tooLate = (why: string): ApiError => unavailable(`${why}, and this request was not counted; try again`);
+
+const tooOld = (why: string): ApiError =>
+  unavailable(
+    `the server was paused or ${why}, and this attempt was not counted; try again with the same idempotency key`,
+  );

@@ -152,6 +152,7 @@ export class EtcdStore implements Store {
       ...shared,
       requestTimeoutMs,
       slot: () => this.nodeId,
+      holder: () => this.#slots.holder,
       onNeed: (need) => void this.#preparation.repeat(need).catch(this.#fail),
     });
     this.#preparation = new Preparation(shared, this.#log, this.#slots);
@@ -184,12 +185,15 @@ export class EtcdStore implements Store {
   async increment(increments: readonly Increment[], idempotency?: Idempotency): Promise<Counted> {
     this.#checkUpgraded();
     const request = { type: 'increment', increments: withHashes(increments) } as const;
+    if (idempotency === undefined) return this.#append({ ...request, idempotency });
+    const { validOwners } = idempotency;
+    const readMs = this.#options.clock.nowMs();
     const arrivedMs = this.#options.pauses.earliestArrivalMs();
-    if (idempotency?.validOwners === undefined)
-      return this.#append({ ...request, idempotency }, { arrivedMs });
-    if (this.#wasTokenRemoved(idempotency.validOwners)) {
-      // The log only recognizes a retry under the id of its first attempt. Another server may have appended that attempt a
-      // moment ago, with the removed token, so this server reads the log before it chooses the id.
+    const wasPaused = arrivedMs < readMs;
+    if (wasPaused || (validOwners !== undefined && this.#wasTokenRemoved(validOwners))) {
+      // Another server may have appended the first attempt, so this server reads the log first. After a pause, a retry
+      // then gets its original result instead of a refusal. After the removal of a token, the server finds the id of the
+      // first attempt, which is the only id under which the log recognizes the retry.
       try {
         await this.#log.catchUp();
       } catch (error) {
@@ -197,6 +201,7 @@ export class EtcdStore implements Store {
         return this.#log.state.answerTo(retry) ?? Promise.reject(error);
       }
     }
+    if (validOwners === undefined) return this.#append({ ...request, idempotency }, { arrivedMs });
     const first = withFirstId(this.#owners, idempotency);
     this.#unanswered.set(first.id, first);
     this.#log.state.records.expect(first.id, this.#log.timeMs);
@@ -309,7 +314,7 @@ export class EtcdStore implements Store {
     return sinceMs < this.memory.windowMs || this.#owners.removedOwners(valid).length > 0;
   }
 
-  #append(request: IncrementRequest, options: WriteOptions): Promise<Counted> {
+  #append(request: IncrementRequest, options?: WriteOptions): Promise<Counted> {
     const refusal = this.#refusal;
     if (refusal === undefined) return this.#log.append(request, options);
     // The error would tell the client that the request did not count, so a retry of a request that did count gets its

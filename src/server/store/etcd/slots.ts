@@ -1,8 +1,9 @@
 /**
  * Claims a slot and keeps it under an etcd lease. A slot is a name for a server, such as `node-1`.
  *
- * Slots only show operators and clients which servers exist. Counting does not depend on them: a server whose lease has
- * expired keeps counting, and claims a slot again.
+ * Slots show operators and clients which servers exist, and shared-log.ts uses the lease to void the transactions of a
+ * paused server. A server does not need a slot to count: if its lease has expired, it keeps counting, and claims a slot
+ * again.
  */
 import { type Clock, pause, type Timer } from '../../../common/runtime/clock.ts';
 import type { Log } from '../../../common/runtime/log.ts';
@@ -34,9 +35,17 @@ const RETRY_MS = 500;
 /** Returns the server's address from the value of a `holder/` or `live/` key, which has the form `CLAIM_ID ADDRESS`. */
 export const addressIn = (value: string): string => value.replace(/^\S* /, '');
 
+/** The etcd key that exists for as long as the lease on a slot, and its value, which is different for each claim. */
+export interface Holder {
+  readonly key: string;
+  readonly value: string;
+}
+
 export class Slots {
   /** The slot that this server holds, or held most recently. It is empty until the first claim succeeds. */
   name = '';
+  /** The holder key of the latest claim, whose lease may have expired since. */
+  holder: Holder | undefined;
   claimsLost = 0;
   readonly #options: SlotsOptions;
   readonly #nextClaim: () => number;
@@ -133,6 +142,7 @@ export class Slots {
       return this.#isReleased || this.#tryClaim();
     }
     this.name = slot;
+    this.holder = { key, value };
     this.#lease = { id, durationMs: ttlSeconds * 1000, renewedMs };
     this.#lastWarning = '';
     if (ttlSeconds > LEASE_SECONDS) {

@@ -4,7 +4,8 @@ import { Gate } from '../../../../src/common/sim/process-clock.ts';
 import { SHARED_OWNER } from '../../../../src/server/store/key-owners.ts';
 import { watchForPauses } from '../../../../src/server/store/pauses.ts';
 import { idempotencyFor } from '../../../../src/server/store/retries.ts';
-import { EtcdSite, LIMITS, type SiteServer } from '../../../support/etcd/etcd-site.ts';
+import type { Txn } from '../../../../src/server/store/etcd/etcd.ts';
+import { appends, EtcdSite, LIMITS, type SiteServer } from '../../../support/etcd/etcd-site.ts';
 import { orCode } from '../store-client.ts';
 
 const { windowMs } = LIMITS;
@@ -16,7 +17,7 @@ async function begin() {
   const other = await site.open();
   const paused = await site.open({
     clock,
-    pauses: watchForPauses(clock),
+    pauses: watchForPauses(clock, () => clock.nowMs()),
     afterThisTurn: (task) => void clock.after(0, task),
   });
   /** Pauses one server. `meanwhile` runs at the beginning of the pause. */
@@ -72,6 +73,28 @@ describe.each([
     expect([await order(paused), await order(paused, 2), await orders()]).toEqual([1, 'unavailable', 1]);
   });
 
+  test('gets its original result instead of a refusal if another server has counted it during the pause', async () => {
+    const { paused, other, pauseFor, orders } = await begin();
+    await pauseFor(windowMs / 2, () => order(other));
+    expect([await order(paused), await orders()]).toEqual([1, 1]);
+  });
+
+  test('does not count again if the pause holds up the transaction that contains it', async () => {
+    const { site, paused, other, pauseFor, orders } = await begin();
+    // The servers move to different lanes, so that the other server does not take the key of the held entry.
+    await other.client.add('other');
+    await site.pass(200);
+    await paused.client.add('other');
+    const held: Txn[] = [];
+    paused.fate = (txn) => {
+      if (appends(txn)) held.push(txn);
+      return held.length > 0 ? 'no request' : 'whole';
+    };
+    expect(await order(paused)).toBe('unknown_outcome');
+    await pauseFor(windowMs + 10_000, () => order(other));
+    expect([held.map((txn) => site.model.txn(txn).succeeded), await orders()]).toEqual([[false], 1]);
+  });
+
   test('counts 6 s after a long pause', async () => {
     const { site, paused, pauseFor } = await begin();
     await pauseFor(windowMs + 10_000);
@@ -85,10 +108,10 @@ describe.each([
     expect(await order(paused)).toBe(1);
   });
 
-  test('counts on a machine that is so busy that short pauses follow each other for minutes', async () => {
+  test('counts if short pauses follow each other for minutes', async () => {
     const { paused, pauseFor } = await begin();
-    for (let n = 1; n <= 60; n++) {
-      await pauseFor(5000);
+    for (let n = 1; n <= 10; n++) {
+      await pauseFor(40_000);
       expect(await order(paused, n)).toBe(n);
     }
   });
@@ -98,4 +121,17 @@ test('a request without a key counts at once after a long pause', async () => {
   const { paused, pauseFor } = await begin();
   await pauseFor(windowMs + 10_000);
   expect(await paused.client.add('orders')).toBe(1);
+});
+
+test.each([
+  ['has been deleted', undefined],
+  ['belongs to another server', 'other there:8080'],
+])('a server keeps counting without delay if the key of its slot %s', async (_, value) => {
+  const site = new EtcdSite();
+  const { client } = await site.open();
+  expect(site.all('holder')).toMatchObject([{ key: 'holder/node-1' }]);
+  site.put({ 'holder/node-1': value });
+  const startMs = site.clock.nowMs();
+  expect([await client.add('orders', 1, 'a'), await client.add('orders')]).toEqual([1, 2]);
+  expect(site.clock.nowMs() - startMs).toBeLessThan(100);
 });
