@@ -4,6 +4,7 @@ import { below, pick, streams } from '../../../../src/common/sim/random.ts';
 import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
 import { encodeFrame } from '../../../../src/server/store/disk/frame.ts';
 import { encodeRecord, type LogRecord } from '../../../../src/server/store/disk/record.ts';
+import { replayLog } from '../../../../src/server/store/disk/replay.ts';
 import { packIntegers } from '../../../../src/server/store/packed-integers.ts';
 import { visitorHash, Visitors } from '../../../../src/server/store/visitors.ts';
 import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
@@ -107,6 +108,24 @@ describe('a log whose times an earlier release took from the system clock', () =
     await sendVisitor(sim, 'bob'),
   ];
 
+  async function directoryWith(records: readonly LogRecord[]): Promise<MemoryFiles> {
+    const files = crashed(await SimDiskStore.begin(new MemoryFiles()));
+    const frames = records.map((record) => encodeFrame(encodeRecord(record)));
+    files.put(LOG, Buffer.concat([files.bytes(LOG), ...frames]));
+    return files;
+  }
+
+  test('gets a record of its step back to 0, so that a later start does not drop copies of its keys as expired', async () => {
+    const files = crashed(await SimDiskStore.begin(await directoryWith([keyAt(2165)])));
+    const replayed = replayLog(
+      files,
+      files.names(),
+      { windowMs: WINDOW_MS, maxIdempotencyRecords: 1 },
+      async () => {},
+    );
+    expect((await replayed).latestMs).toBe(0);
+  });
+
   test.each<[string, LogRecord[]]>([
     ['was right', [visitAt(2026), keyAt(2026)]],
     ['stepped back by a year', [visitAt(2027), keyAt(2027), { timeMs: inYear(2026) }]],
@@ -116,9 +135,7 @@ describe('a log whose times an earlier release took from the system clock', () =
     ['was too far ahead for the time of a visit', [keyAt(2165)]],
     ['was nearly too far ahead for the time of a visit', [visitAt(2161)]],
   ])('keeps old and new keys and visitors for one window, if that clock %s', async (_, records) => {
-    const files = crashed(await SimDiskStore.begin(new MemoryFiles()));
-    const frames = records.map((record) => encodeFrame(encodeRecord(record)));
-    files.put(LOG, Buffer.concat([files.bytes(LOG), ...frames]));
+    const files = await directoryWith(records);
     const sim = await SimDiskStore.begin(files, { limits });
     expect(await sendAll(sim)).toEqual([1, 1, 1, 1]);
     const restarted = await SimDiskStore.begin(files.crash(nothing), { limits });

@@ -81,6 +81,11 @@ describe.each([
 
   test('does not count again if the pause holds up the transaction that contains it', async () => {
     const { site, paused, other, pauseFor, orders } = await begin();
+    // After a short outage, the server checks its slot, and has to find that it still holds the slot.
+    paused.fate = () => 'no request';
+    await site.pass(200);
+    paused.fate = () => 'whole';
+    await site.pass(2000);
     // The servers move to different lanes, so that the other server does not take the key of the held entry.
     await other.client.add('other');
     await site.pass(200);
