@@ -77,7 +77,8 @@ function lastNamedError(log: readonly string[]): LoggedError | undefined {
   for (let at = 0; at < log.length; at++) {
     if (!namesError(log, at)) continue;
     const error = errorAt(log, at);
-    if (last === undefined || !PASSED_ON.test(inOneLine(error))) last = error;
+    const followsPanic = PANIC.test(last?.lines[0] ?? '');
+    if (!followsPanic || !PASSED_ON.test(inOneLine(error))) last = error;
     // Skip the rest of the error, because a message or a cause can look like an error too.
     at = error.end - 1;
   }

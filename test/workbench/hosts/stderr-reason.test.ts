@@ -103,3 +103,7 @@ test.each([
 test('an ordinary log line long before an exit is not taken for its reason', () => {
   expect(stderrAtExit(`received add${frames(6)}`.split('\n')).reason).toBeUndefined();
 });
+
+test('a panic at a poisoned mutex is the reason if the error before it is not a panic', () => {
+  expectReason(`${PANIC}\nlock failed: PoisonError { .. }`, `${PANIC} lock failed: PoisonError { .. }`);
+});
