@@ -9,8 +9,8 @@
  * A process is not notified of a pause. A timer therefore reads the clock at short intervals, and a long gap between two
  * readings is a pause. A blocked event loop leaves the same gap, and has the same effect on waiting requests.
  *
- * The requests that arrive during a pause are its *backlog*. Reading thousands of them can take many seconds, and the
- * process only knows that it has read them all when it has been idle for a moment.
+ * The requests that arrive during a pause are its *backlog*. Reading thousands of them can take many seconds. Once the
+ * process has been idle, it has read them all, apart from pipelined requests that wait for an earlier response.
  */
 import type { Clock } from '../../common/runtime/clock.ts';
 
