@@ -100,7 +100,11 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
       { 'retry-after': '10' },
     ],
     unauthorized: [401, 'the token is missing or wrong', { 'www-authenticate': 'Bearer' }],
-    unavailable: [503, 'etcd does not answer, or the server is stopping', { 'retry-after': '1' }],
+    unavailable: [
+      503,
+      'etcd does not answer, or the server is stopping or has just resumed from a pause',
+      { 'retry-after': '1' },
+    ],
     unknown_host: [421, 'the server does not accept the name in the `Host` header; see `--allow-host`'],
     unknown_outcome: [
       503,
