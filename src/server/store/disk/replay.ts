@@ -241,6 +241,7 @@ class Replay implements Replayed {
     for (const { timeMs } of idempotencyRecords?.values() ?? []) recordMs = Math.max(recordMs, timeMs);
     // Releases before 1.1.8 set the log's clock back if the system clock was behind it, and did not always record that.
     // A record with totals reveals such a step, because its times are those of new requests, and not of copies.
+    // A visit only has an hour, so it only shows that the clock was not past the end of that hour.
     if (rest.totals !== undefined) {
       if (idempotencyRecords?.size) this.#stepBackTo(recordMs);
       else if (visitors) this.#stepBackTo(recordMs + HOUR_MS - 1);

@@ -1,5 +1,5 @@
 /** Tests the log's clock, by which idempotency records and visitors age. It only runs while the store can answer. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { below, pick, streams } from '../../../../src/common/sim/random.ts';
 import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
 import { encodeFrame } from '../../../../src/server/store/disk/frame.ts';
@@ -84,6 +84,26 @@ test.each(Object.entries(outages))(
     expect(await sendKey(next, 'a')).toBe(1);
     await next.pass(1);
     expect(await sendKey(next, 'a')).toBe(2);
+  },
+);
+
+test.each([
+  ['eleven minutes ahead', 11 * 60_000],
+  ['a year ahead', YEAR_MS],
+  ['a second back', -1000],
+  ['a year back', -YEAR_MS],
+  ['to 1970', -Infinity],
+])(
+  'a key is remembered for exactly one window if the system clock is set %s while the server runs',
+  async (_, byMs) => {
+    const sim = await SimDiskStore.begin(new MemoryFiles(), { watchesForPauses: true });
+    await sendKey(sim, 'a');
+    onTestFinished(() => void vi.useRealTimers());
+    vi.setSystemTime(Math.max(0, Date.now() + byMs));
+    await sim.pass(WINDOW_MS - 1);
+    expect(await sendKey(sim, 'a')).toBe(1);
+    await sim.pass(1);
+    expect(await sendKey(sim, 'a')).toBe(2);
   },
 );
 
