@@ -3,7 +3,7 @@ import type { Level } from '../challenges/challenge.ts';
 import { hasLoweredOthersTotal, reliedOnStaleData } from '../facts/facts.ts';
 import { contentOf, isPeerMessage } from '../facts/peer-messages.ts';
 import { FULL_SETTLE_MS } from '../hosts/host.ts';
-import { isFaultFree, isLong } from '../run/plan.ts';
+import { isFaultFree, isLong, type Plan } from '../run/plan.ts';
 import { type PlanTrace, runPlan } from '../run/planned-run.ts';
 import type { StoreModel } from '../run/services.ts';
 import type { Operation } from '../run/trace.ts';
@@ -25,7 +25,7 @@ const SHORTER_SETTLE_MS = [2800, 5300];
 const MARGIN_MS = 200;
 /** The clients' timeout in the first run of a plan without faults. If it expires, the next run allows Maelstrom's 5 s. */
 const FIRST_TIMEOUT_MS = 1500;
-/** The clients' timeout when lockstep has seen that the node is asleep, with no timer that could wake it up. */
+/** The clients' timeout when lockstep has seen that the node is asleep, and that no node has set a timer. */
 const TIMERLESS_TIMEOUT_MS = 1000;
 /** The order in which runs start their processes. A rerun is likely to end the search, so it goes first. */
 const PRIORITY = { rerun: 1, long: -1 };
@@ -80,10 +80,14 @@ export async function attempt(testCase: TestCase, context: Context): Promise<Att
         unrepeated: isUnexplained ? first : undefined,
       };
       if (isLongPlan) return { ...result, kind, trace: run.trace };
-      // With a shorter time to settle than --plan uses, the warning's command might not show the problem.
-      const isWarning = policy.showsMistake(first) && settleMs >= SETTLE_MS;
+      // With a shorter time to settle than --plan uses, the warning's command might not show the problem. A timeout
+      // that did not happen again is no mistake, even if the node has also broken the protocol.
+      const isWarning = policy.showsMistake(first) && !policy.isTimeout(first) && settleMs >= SETTLE_MS;
       return { ...result, kind, trace, warning: isWarning ? atLevel(first, 'strict') : undefined };
     }
+    // A slow wrong answer only counts if the first run shows it too, so that run has to wait for the answer.
+    if (facts.problem === 'slow answer' && policy.isTimeout(first) && hasShortTimeout(testCase.plan, context))
+      return attempt(testCase, { ...context, answersSlowly: true });
     reruns.push(step);
     const affectsVerdict: boolean =
       shrinksFor === undefined ? decides(level, check) : shrinksFor === 'verdict';
@@ -98,6 +102,10 @@ export async function attempt(testCase: TestCase, context: Context): Promise<Att
     else run = await (step === 'confirm' && affectsVerdict && !wouldStall ? alone : shared)(context, again);
   }
 }
+
+/** Whether the clients only wait for `FIRST_TIMEOUT_MS` in the first run of a plan. */
+const hasShortTimeout = (plan: Plan, { answersSlowly }: Context): boolean =>
+  !isLong(plan) && isFaultFree(plan) && !answersSlowly;
 
 type StartRun = (context: Context) => Promise<Attempt>;
 
@@ -229,7 +237,7 @@ export async function inLockstep(
     cluster: challenge,
     storeModel,
     settleMs: settles ? settleMs : undefined,
-    timeoutMs: isFaultFree(plan) && !context.answersSlowly ? FIRST_TIMEOUT_MS : undefined,
+    timeoutMs: hasShortTimeout(plan, context) ? FIRST_TIMEOUT_MS : undefined,
     answerToRecheck: (soFar): Operation | undefined => {
       const found = counterexampleIn(soFar, challenge, level);
       if (found === undefined || !policy.canRecheckInPlace(found, context.shrinksFor === 'example'))
@@ -248,9 +256,10 @@ async function inRealTime(
   first: Counterexample,
   settleMs: number,
 ): Promise<Attempt> {
-  const { storeModel, hasTimers, isRealTime } = first.trace;
+  const { storeModel, isRealTime } = first.trace;
   const { challenge, stop, onWait, onExit, catchesUp } = context;
-  const isAsleep = policy.isTimeout(first) && !isRealTime && !hasTimers && isFaultFree(plan);
+  const isAsleep =
+    policy.isTimeout(first) && !isRealTime && !policy.hasSetTimers(first.trace) && isFaultFree(plan);
   const trace = await runPlan(plan, {
     cluster: challenge,
     hostsOn: context.inRealTime ?? context.hostsOn,

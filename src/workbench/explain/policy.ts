@@ -13,6 +13,7 @@
 import { isClient } from '../../common/sim/network.ts';
 import * as facts from '../facts/facts.ts';
 import { sentBy } from '../facts/peer-messages.ts';
+import type { Timers } from '../hosts/host.ts';
 import { isFaultFree, isLong } from '../run/plan.ts';
 import type { Counterexample } from './counterexample.ts';
 
@@ -108,18 +109,23 @@ export interface History {
   readonly wasEndless: boolean;
 }
 
+/**
+ * Whether the program may have set a timer at any time in a run. `hasTimers` alone is a sample from one moment. It misses
+ * the timer of a retry that has already fired, and the timer of a node that only sleeps during a final read.
+ */
+export const hasSetTimers = ({ hasTimers, shortestTimerMs, timeoutFiredEarly }: Timers): boolean =>
+  hasTimers || shortestTimerMs < Infinity || timeoutFiredEarly;
+
 export function factsOf(history: History): RunFacts {
   const { first, reruns, isDecisive, wasEndless } = history;
-  const { plan, isRealTime, isEndless, hasTimers, shortestTimerMs, timeoutFiredEarly } = first.trace;
+  const { plan, isRealTime, isEndless, timeoutFiredEarly } = first.trace;
   // Without /proc, or with a program that is never idle, small plans run in real time too.
   const isLockstep = !isRealTime && !isLong(plan);
-  // A node that gossips still has a timer at the end. One that retries had a timer earlier, which may have fired early.
-  const hasSetTimers = hasTimers || shortestTimerMs < Infinity || timeoutFiredEarly;
   return {
     run: reruns.at(-1) ?? (isLockstep ? 'first in lockstep' : 'first in real time'),
     problem: problemOf(history),
     // If nodes forward values forever, the network drops messages, and drops different ones in real time.
-    wasDeterministic: isLockstep && !hasSetTimers && !isEndless && !wasEndless,
+    wasDeterministic: isLockstep && !hasSetTimers(first.trace) && !isEndless && !wasEndless,
     mayHaveTimedOut: timeoutFiredEarly,
     isDecisive,
     isLastRun: 1 + reruns.length >= (isLong(plan) ? MAX_LONG_RUNS : MAX_SMALL_RUNS),
@@ -144,8 +150,9 @@ function problemOf({ first, latest, reruns, isShrinking }: History): RunFacts['p
   const isFirst = reruns.length === 0;
   if (isFirst && isCertain(latest)) return 'proven';
   // A program that has already failed gets no second run for each smaller plan, unless it has a timer that could fix
-  // the answer, or a timeout that could have spoiled it.
-  if (isFirst && isShrinking && !hasTimers && !timeoutFiredEarly) return 'proven';
+  // the answer, or a timeout that could have spoiled it. If the answer is missing, any timer may have delayed it.
+  const mayBeTimer = isTimeout(latest) ? hasSetTimers(latest.trace) : hasTimers || timeoutFiredEarly;
+  if (isFirst && isShrinking && !mayBeTimer) return 'proven';
   if (isTimeout(latest)) return 'timeout';
   // A node that gossips every few seconds gets Maelstrom's 10 s, but only once.
   if (maySettle(latest) && !reruns.includes('full settle')) return 'unsettled';
@@ -185,11 +192,12 @@ export function isCertain(found: Counterexample): boolean {
   if (facts.wasKilledBeforeSharing(trace)) return true;
   // Nodes that flood the network with an add count it hundreds of times, which no early timeout can explain.
   if (found.kind === 'violation' && found.isPermanent && trace.isEndless) return true;
-  // With timers, each of these can be a correct program: one that gossips very often, one that polls a lock until a
-  // lease ends, or one that refuses requests until it has elected a leader.
-  if (!trace.hasTimers) {
-    // The nodes forward every value to all neighbours, even if they know it already.
-    if (trace.isFlooded) return true;
+  // The nodes forward every value to all neighbours, even if they know it already. With a pending timer, they may just
+  // gossip very often.
+  if (trace.isFlooded && !trace.hasTimers) return true;
+  // With timers, each of these can be a correct program: one that polls a lock until a lease ends, or one that refuses a
+  // request because its own timeout has fired early.
+  if (!hasSetTimers(trace)) {
     // A node waits in a loop for a lock that nobody releases.
     if (isTimeout(found) && facts.isSpinning(trace)) return true;
     // A node answers with an error, for example because it has no handler for the request.

@@ -89,7 +89,10 @@ export const OUT_OF_REACH_MS = 30_000;
 
 /** What the workbench has observed about the program's timers during a run. */
 export interface Timers {
-  /** Whether a node may act without receiving a message, because it has a pending timer. True if that is unknown. */
+  /**
+   * Whether a node may act without receiving a message, because it has a pending timer. True if that is unknown. In a
+   * trace, this describes the moment before the final reads. For the whole run, see `hasSetTimers` in explain/policy.ts.
+   */
   readonly hasTimers: boolean;
   /** The longest pending timer that is shorter than FULL_SETTLE_MS; 0 if there is none. */
   readonly pendingMs: number;

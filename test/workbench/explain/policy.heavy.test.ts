@@ -279,6 +279,12 @@ describe('classifying the problem of a run', () => {
     ['a flood, with timers', 'other', flooding, { isFlooded: true }],
     ['an error, without timers', 'proven', ['2', 'generate n0', refusing], NO_TIMERS],
     ['an error, with timers', 'other', ['2', 'generate n0', refusing], {}],
+    [
+      'an error after a timer has fired',
+      'other',
+      ['2', 'generate n0', refusing],
+      { ...NO_TIMERS, shortestTimerMs: 100 },
+    ],
     ['a crash', 'other', ['4', 'add n0', crashing], {}],
     ['a crash in a long run', 'proven', ['4', 'load 500', crashing], {}],
     ['no answer', 'timeout', ['4', 'add n0', silent], NO_TIMERS],
