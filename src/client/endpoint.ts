@@ -106,16 +106,25 @@ export class Endpoint {
     return Math.min(TIMEOUT_MS, (this.windowMs || Infinity) / 4);
   }
 
+  /**
+   * How long after an attempt the client may still send retries and parts. They must reach the store before it forgets
+   * that attempt, so the end of the window is left unused. A server with a disk needs the time of one request. A server
+   * on etcd may hold a request for a quarter of the window: see `#sendByMs` in server/store/etcd/appender.ts, which
+   * relies on this deadline.
+   *
+   * If the window is unknown, there are no retries, and the parts of a refused batch get the time of one request.
+   */
+  get #retryForMs(): number {
+    if (!this.windowMs) return this.#batchTimeoutMs;
+    return this.windowMs - (this.isShared ? this.windowMs / 4 : this.#batchTimeoutMs);
+  }
+
   /** Sends a batch once. Never rejects. */
   async send(batch: Batch, keepalive: boolean): Promise<Answer> {
     const { path, body, idempotency } = batch;
     const { key } = idempotency;
-    const timeoutMs = this.#batchTimeoutMs;
-    // Retries and parts must end before the server forgets the first attempt. Keep the earliest deadline of all attempts,
-    // because servers can have different windows. If the window is unknown, there are no retries, and the parts of a
-    // refused batch get only as much time as a single request.
-    const leftMs = this.windowMs ? this.windowMs - timeoutMs : timeoutMs;
-    idempotency.untilMs = Math.min(idempotency.untilMs, this.#platform.nowMs() + leftMs);
+    // Keep the earliest deadline of all attempts, because servers can have different windows.
+    idempotency.untilMs = Math.min(idempotency.untilMs, this.#platform.nowMs() + this.#retryForMs);
     if (!this.windowMs) idempotency.isWindowKnown = false;
     const request = {
       method: 'POST',
@@ -126,7 +135,7 @@ export class Endpoint {
       body,
       keepalive,
     };
-    const answer = await this.ask(path, request, timeoutMs);
+    const answer = await this.ask(path, request, this.#batchTimeoutMs);
     if (answer.error?.code === 'other_server') this.name = '';
     this.#recordOutcome(answer, answer.is === 'done' || answer.is === 'refused');
     return answer;

@@ -401,7 +401,7 @@ export class Sender {
     return isWindowKnown && this.#maySend(batch);
   }
 
-  /** Whether the server still remembers the idempotency key of a batch, and the client has not finished closing. */
+  /** Whether the time for retries and parts of a batch has not run out, and the client has not finished closing. */
   #maySend({ idempotency }: Batch): boolean {
     return this.#pool.platform.nowMs() < idempotency.untilMs && !this.#finished.signal.aborted;
   }

@@ -231,7 +231,7 @@ interface IncrementRequest {
   readonly increments: readonly { readonly key: string; readonly amount: number; readonly once: unknown }[];
 }
 
-function requestFrom(path: string, { headers, body }: RequestInit): IncrementRequest {
+export function requestFrom(path: string, { headers, body }: RequestInit): IncrementRequest {
   const id = new Headers(headers).get('idempotency-key') ?? '';
   const [, one] = /^\/counter\/incr\/([^?]+)$/.exec(path) ?? [];
   const json = objectFrom(parseJson(textFrom(body)));
@@ -249,7 +249,11 @@ function refused({ status, code, message = 'no', body = 'no', retryAfterS }: Ref
   return response(status, text, retryAfterS === undefined ? {} : { 'retry-after': `${retryAfterS}` });
 }
 
-const response = (status: number, text: string, headers: Record<string, string> = {}): HttpResponse => ({
+export const response = (
+  status: number,
+  text: string,
+  headers: Record<string, string> = {},
+): HttpResponse => ({
   status,
   headers: new Headers(headers),
   body: null,
@@ -257,7 +261,7 @@ const response = (status: number, text: string, headers: Record<string, string> 
 });
 
 /** Rejects when the client aborts the request. */
-const aborted = (signal: AbortSignal | null | undefined): Promise<never> =>
+export const aborted = (signal: AbortSignal | null | undefined): Promise<never> =>
   new Promise((_, reject) => {
     signal?.addEventListener('abort', () => reject(new TypeError('aborted')));
   });

@@ -543,6 +543,30 @@ test.each([
   },
 );
 
+test.each([
+  ['store', 600, 450],
+  ['store', 60, 45],
+  ['server', 600, 585],
+  ['server', 60, 45],
+] as const)('with the scope %s and a window of %i s, retries for %i s', async (scope, windowS, retryS) => {
+  const { clock, server, add } = begin({ servers: [{ scope, windowS }] });
+  server.fates.push(...Array.from({ length: 1000 }, (): Fate => 'no answer'));
+  expect([await clock.run(add('a')), Math.round(clock.nowMs() / 1000)]).toEqual(['unknown', retryS]);
+});
+
+test.each([
+  ['store', 7],
+  ['server', 9],
+] as const)(
+  'with the scope %s and the default window, a call in doubt resolves after an outage of %i minutes',
+  async (scope, minutes) => {
+    const { clock, server, add } = begin({ servers: [{ scope }] });
+    server.fates.push(...Array.from({ length: 1000 }, (): Fate => 'silence'));
+    clock.after(minutes * 60_000, () => (server.fates = []));
+    expect([await clock.run(add('a')), server.value('a')]).toEqual([1, 1]);
+  },
+);
+
 test('gives up on a silent server early enough to retry within a short idempotency window', async () => {
   const { clock, server, add } = begin({ servers: [{ windowS: 10 }] });
   server.fates.push('silence');

@@ -146,6 +146,19 @@ describe('the parts of a refused batch', () => {
     },
   );
 
+  test.each([
+    ['store', 449, 1],
+    ['store', 451, 'unknown'],
+    ['server', 451, 1],
+  ] as const)(
+    'are only sent while a retry would be: with the scope %s, a refusal after %i s gives the result %s',
+    async (scope, ageS, result) => {
+      const { clock, platform, server, send } = withFates([REFUSED], { servers: [{ scope }] });
+      platform.nowMs = () => clock.nowMs() + (server.asked.length > 0 ? 1000 * ageS : 0);
+      expect(await send(['a', 'b'])).toEqual([result, result]);
+    },
+  );
+
   test('are sent to a server that does not report its idempotency window', async () => {
     const { send } = withFates([], { servers: [{ windowS: Number.NaN }] });
     expect(await send([INVALID, 'b'])).toEqual(['invalid_key', 1]);

@@ -171,7 +171,9 @@ export const areas = [
   },
   {
     sources: ['sender', 'batch', 'endpoint', 'verdict'].map((name) => `src/client/${name}.ts`),
-    tests: ['sender', 'split', 'pool', 'sender.heavy'].map((name) => `test/client/${name}.test.ts`),
+    tests: ['sender', 'split', 'pool', 'sender.heavy', 'late-retries.heavy'].map(
+      (name) => `test/client/${name}.test.ts`,
+    ),
   },
   {
     sources: [

@@ -291,7 +291,8 @@ export class Appender {
   /**
    * Returns the deadline for sending a request to etcd. A request with an idempotency key may be a retry of one that
    * has already counted, so it must be applied before the record of that key expires. Clients do not retry in the last
-   * quarter of the idempotency window, so the server may take that long. Other requests have no deadline.
+   * quarter of the idempotency window (see `#retryForMs` in client/endpoint.ts), so the server may take that long.
+   * Other requests have no deadline.
    */
   #sendByMs(request: Request, arrivedMs: number | undefined): number {
     if (request.type !== 'increment' || request.idempotency === undefined) return Infinity;
