@@ -79,26 +79,35 @@ describe.each([
     expect([await order(paused), await orders()]).toEqual([1, 1]);
   });
 
-  test('does not count again if the pause holds up the transaction that contains it', async () => {
-    const { site, paused, other, pauseFor, orders } = await begin();
-    // After a short outage, the server checks its slot, and has to find that it still holds the slot.
-    paused.fate = () => 'no request';
-    await site.pass(200);
-    paused.fate = () => 'whole';
-    await site.pass(2000);
-    // The servers move to different lanes, so that the other server does not take the key of the held entry.
-    await other.client.add('other');
-    await site.pass(200);
-    await paused.client.add('other');
-    const held: Txn[] = [];
-    paused.fate = (txn) => {
-      if (appends(txn)) held.push(txn);
-      return held.length > 0 ? 'no request' : 'whole';
-    };
-    expect(await order(paused)).toBe('unknown_outcome');
-    await pauseFor(windowMs + 10_000, () => order(other));
-    expect([held.map((txn) => site.model.txn(txn).succeeded), await orders()]).toEqual([[false], 1]);
-  });
+  test.each([0, 1])(
+    'does not count again if the pause holds up the transaction that contains it (leases lost before: %i)',
+    async (lost) => {
+      const { site, paused, other, pauseFor, orders } = await begin();
+      for (let n = 0; n < lost; n++) {
+        site.model.revokeLease(site.all('holder').find(({ key }) => key === 'holder/node-2')?.lease ?? '');
+        // The server finds out at this write that its lease is gone, and claims a slot again at its next renewal.
+        await paused.client.add('other');
+        await site.pass(5000);
+      }
+      // After a short outage, the server checks its slot, and has to find that it still holds the slot.
+      paused.fate = () => 'no request';
+      await site.pass(200);
+      paused.fate = () => 'whole';
+      await site.pass(2000);
+      // The servers move to different lanes, so that the other server does not take the key of the held entry.
+      await other.client.add('other');
+      await site.pass(200);
+      await paused.client.add('other');
+      const held: Txn[] = [];
+      paused.fate = (txn) => {
+        if (appends(txn)) held.push(txn);
+        return held.length > 0 ? 'no request' : 'whole';
+      };
+      expect(await order(paused)).toBe('unknown_outcome');
+      await pauseFor(windowMs + 10_000, () => order(other));
+      expect([held.map((txn) => site.model.txn(txn).succeeded), await orders()]).toEqual([[false], 1]);
+    },
+  );
 
   test('counts 6 s after a long pause', async () => {
     const { site, paused, pauseFor } = await begin();
