@@ -1,7 +1,7 @@
 /**
  * Increments a counter when a form is submitted, and shows any error below the form.
  *
- * If the server does not answer, the error says that the increment may or may not have been counted.
+ * If the page does not learn the outcome, the error says that the increment may or may not have been counted.
  */
 import { ApiError, increment, isUnauthorized, messageOf } from './api.ts';
 import { setLine } from './dom.ts';
@@ -26,7 +26,9 @@ export async function add(
     const message = messageOf(error);
     setLine(
       line,
-      error instanceof ApiError ? message : `${message}; the increment may or may not have been counted`,
+      error instanceof ApiError && error.statesOutcome
+        ? message
+        : `${message}; the increment may or may not have been counted`,
     );
     if (isUnauthorized(error)) askForToken();
     return undefined;

@@ -12,20 +12,38 @@ import { urlOf } from './urls.ts';
 
 /** The timeout for polling requests. It can be short, because the next poll follows soon. */
 const POLL_TIMEOUT_MS = 4000;
+/** How long after its first attempt began an increment may be retried. Later, the server may have forgotten its key. */
+const RETRY_FOR_MS = 5000;
+/**
+ * The timeout for an increment, including its retry. When a reused connection breaks, a browser repeats the request
+ * without telling the page, however old the request is. Only aborting the request prevents that.
+ */
+const INCREMENT_TIMEOUT_MS = 60_000;
 
-/** An error response from the server. Any other error means that no valid response arrived. */
+const NO_ANSWER = 'no answer from the server';
+
+/** An error response from the server or a gateway. Any other error means that no valid response arrived. */
 export class ApiError extends Error {
   override readonly name = 'ApiError';
   /** The HTTP status. */
   readonly status: number;
+  /**
+   * Whether the message tells the user what became of the request. That is not so after an internal error, nor after a
+   * gateway's own error, such as 504.
+   */
+  readonly statesOutcome: boolean;
 
-  constructor(message: string, status: number) {
-    super(message);
+  /** `message` is undefined if the body does not have the server's format. */
+  constructor(message: string | undefined, status: number) {
+    super(message ?? `the server answered ${status}`);
     this.status = status;
+    this.statesOutcome = message !== undefined && (status < 500 || status === 503);
   }
 }
 
-export const isUnauthorized = (error: unknown): boolean => error instanceof ApiError && error.status === 401;
+/** Whether a request, or its retry, was refused for lack of a valid token. */
+export const isUnauthorized = (error: unknown): boolean =>
+  error instanceof ApiError ? error.status === 401 : error instanceof Error && isUnauthorized(error.cause);
 
 /** Whether the server's store does not support the request. */
 export const isNotSupported = (error: unknown): boolean => error instanceof ApiError && error.status === 501;
@@ -58,18 +76,25 @@ export async function listCounters(
 }
 
 /**
- * Increments a counter and resolves with its new value. If there is no response, it retries once with the same
- * idempotency key, so that the server does not count the increment twice.
+ * Increments a counter and resolves with its new value. If the response is lost within `RETRY_FOR_MS`, it retries once
+ * with the same idempotency key, so that the server does not count the increment twice.
+ *
+ * Only the first attempt can reject with an ApiError. The error for a retry may say that the request has not counted,
+ * although the first attempt has, so that error is only passed on as a `cause`.
  */
 export async function increment(key: string, amount: number): Promise<number> {
   const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': newIdempotencyKey() };
   // Send the key in the body, because a URL path could alter it: browsers resolve `..`, and some proxies decode
   // slashes.
   const body = JSON.stringify({ increments: [{ key, amount }] });
-  const send = (): Promise<unknown> => request('counters/incr', { method: 'POST', headers, body });
+  const signal = AbortSignal.timeout(INCREMENT_TIMEOUT_MS);
+  const elapsedMs = startStopwatch();
+  const send = (): Promise<unknown> => request('counters/incr', { method: 'POST', headers, body, signal });
   const reply = await send().catch((error: unknown) => {
-    if (error instanceof ApiError) throw error;
-    return send();
+    if (error instanceof ApiError || elapsedMs() > RETRY_FOR_MS) throw error;
+    return send().catch((cause: unknown) => {
+      throw new Error(NO_ANSWER, { cause });
+    });
   });
   const [result] = list(members(reply)['results'], 1);
   return integer(members(result)['new_value']);
@@ -103,15 +128,23 @@ async function request(path: string, options: RequestOptions): Promise<unknown> 
     ?.text()
     .then(parseJson)
     .catch(() => undefined);
-  if (response === undefined || body === undefined) throw new Error('no answer from the server');
-  if (!response.ok)
-    throw new ApiError(messageIn(body) ?? `the server answered ${response.status}`, response.status);
+  if (response === undefined || body === undefined) throw new Error(NO_ANSWER);
+  if (!response.ok) throw new ApiError(messageIn(body), response.status);
   return body;
 }
 
 function messageIn(body: unknown): string | undefined {
   const { message } = members(members(body)['error'] ?? {});
   return typeof message === 'string' ? message : undefined;
+}
+
+/**
+ * Returns a function that gives the time since this call. It reads two clocks, because the monotonic clock can stand
+ * still while the machine sleeps, and the system clock can be set back.
+ */
+function startStopwatch(): () => number {
+  const [systemMs, monotonicMs] = [Date.now(), performance.now()];
+  return () => Math.max(Date.now() - systemMs, performance.now() - monotonicMs);
 }
 
 function newIdempotencyKey(): string {

@@ -1,0 +1,115 @@
+/** Tests in Chromium when the server's page retries an increment, and what it says if the outcome stays unknown. */
+import type { Browser, Page, Route } from 'playwright-core';
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
+import { startServer } from '../../support/process/server-process.ts';
+
+/** What the network does with one attempt. */
+type Fate = (route: Route, page: Page) => Promise<unknown>;
+
+const inTurn =
+  (...fates: readonly Fate[]): Fate =>
+  async (route, page) => {
+    for (const fate of fates) await fate(route, page);
+  };
+const counts: Fate = (route) => route.fetch();
+const breaks: Fate = (route) => route.abort();
+const badGateway: Fate = (route) => route.fulfill({ status: 502, body: '<h1>Bad Gateway</h1>' });
+const answers =
+  (status: number, json: object): Fate =>
+  (route) =>
+    route.fulfill({ status, json });
+const hangs =
+  (ms: number): Fate =>
+  (_, page) =>
+    page.clock.fastForward(ms);
+
+const START_MS = Date.UTC(2030, 0, 1);
+/** Sets the system clock, relative to the first attempt. The monotonic clock and the timers stand still. */
+const setsClock =
+  (ms: number): Fate =>
+  (_, page) =>
+    page.clock.setSystemTime(START_MS + ms);
+
+const NOT_COUNTED = 'etcd does not answer, and this request was not counted; try again';
+const outage = answers(503, { error: { code: 'unavailable', message: NOT_COUNTED } });
+const MAY_HAVE_COUNTED = 'the increment may or may not have been counted';
+const NO_ANSWER = `no answer from the server; ${MAY_HAVE_COUNTED}`;
+
+describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix}`, () => {
+  let browser: Browser;
+  beforeAll(async () => {
+    browser = await launchChromium();
+  });
+
+  /** Adds 1 on a page whose clock stands still. Attempts for which there is no fate work normally. */
+  async function addWith(...fates: readonly Fate[]) {
+    const server = await startServer();
+    const page = await browser.newPage();
+    onTestFinished(() => page.close());
+    await page.clock.install({ time: START_MS - 3_600_000 });
+    await page.clock.pauseAt(START_MS);
+    await page.goto(`http://127.0.0.1:${server.port}`);
+    let attempts = 0;
+    await page.route('**/counters/incr', (route) => fates[attempts++]?.(route, page) ?? route.continue());
+    await page.locator('#new-key').fill('tea');
+    await page.locator('#new button').click();
+    await page.locator('#new button[aria-busy=false]').waitFor();
+    return {
+      text: (await page.locator('#new-error, #new-done').allTextContents()).join(''),
+      asksForToken: await page.locator('#unlock').isVisible(),
+      value: (await server.read('tea')).value,
+      attempts,
+    };
+  }
+
+  test.each([
+    ['its request is lost', breaks],
+    ['its response is lost', inTurn(counts, breaks)],
+    ['its response is lost after 4.9 s', inTurn(counts, hangs(4900), breaks)],
+    ['a proxy replaces its response with an error page', inTurn(counts, badGateway)],
+  ])('counts once and shows no error if %s', async (_, first) => {
+    expect(await addWith(first)).toMatchObject({ text: 'tea is now 1', value: 1, attempts: 2 });
+  });
+
+  test('shows its result if the response takes 59 s', async () => {
+    const slow = inTurn(hangs(59_000), (route) => route.continue());
+    expect(await addWith(slow)).toMatchObject({ text: 'tea is now 1', value: 1, attempts: 1 });
+  });
+
+  test.each([
+    ['meets an outage of etcd', outage, false],
+    ['is lost', breaks, false],
+    ['needs a new token', answers(401, { error: { code: 'unauthorized', message: 'wrong token' } }), true],
+  ])('may have counted if a proxy has answered 502, and the retry %s', async (_, retry, asksForToken) => {
+    const outcome = await addWith(inTurn(counts, badGateway), retry);
+    expect(outcome).toEqual({ text: NO_ANSWER, asksForToken, value: 1, attempts: 2 });
+  });
+
+  test.each([
+    ['605 s', hangs(605_000)],
+    ['5.1 s', hangs(5100)],
+    ['605 s in which the machine slept', setsClock(605_000)],
+    ['30 s in which the system clock was set back', inTurn(hangs(30_000), setsClock(0))],
+  ])('is not retried, and may have counted, if its response breaks after %s', async (_, delay) => {
+    const outcome = await addWith(inTurn(counts, delay, breaks));
+    expect(outcome).toMatchObject({ text: NO_ANSWER, value: 1, attempts: 1 });
+  });
+
+  test('is aborted after a minute, so that the browser cannot repeat it when the connection breaks later', async () => {
+    const outcome = await addWith(inTurn(counts, hangs(61_000)));
+    expect(outcome).toMatchObject({ text: NO_ANSWER, value: 1, attempts: 1 });
+  });
+
+  test.each([
+    [503, { message: 'no upstream' }],
+    [504, { error: { code: 'GatewayTimeout', message: 'try again' } }],
+  ])('may have counted if a gateway answers %i with %j', async (status, json) => {
+    const outcome = await addWith(inTurn(counts, answers(status, json)));
+    expect(outcome).toMatchObject({ text: expect.stringContaining(MAY_HAVE_COUNTED), value: 1 });
+  });
+
+  test("shows only the server's message if the server refuses the first attempt", async () => {
+    expect(await addWith(outage)).toMatchObject({ text: NOT_COUNTED, value: 0, attempts: 1 });
+  });
+});
