@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * thirteen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, 1.1.0, 1.1.1, 1.1.2, 1.1.3, 1.1.4, 1.1.5, 1.1.6 and 1.1.7.
+ * fourteen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, 1.1.0, 1.1.1, 1.1.2, 1.1.3, 1.1.4, 1.1.5, 1.1.6, 1.1.7 and 1.1.8.
  */
 export const ORACLES = [
   'ee53c80',
@@ -40,6 +40,7 @@ export const ORACLES = [
   '8dd995ce',
   'f12e17a1',
   '130d4dac',
+  'd2c36389',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
