@@ -30,7 +30,10 @@ const TIMERLESS_TIMEOUT_MS = 1000;
 /** The order in which runs start their processes. A rerun is likely to end the search, so it goes first. */
 const PRIORITY = { rerun: 1, long: -1 };
 
-/** The result of a plan. `trace` is that of its first run. */
+/**
+ * The result of a plan. `trace` is that of its first run, unless the plan has not failed and that run was long or had a
+ * timeout. Such a run may have ended early, so the last run's trace is used to choose further plans and to find warnings.
+ */
 export type Attempt = { readonly trace: PlanTrace } & (
   | { readonly kind: 'failed'; readonly counterexample: Counterexample }
   | {
@@ -39,6 +42,8 @@ export type Attempt = { readonly trace: PlanTrace } & (
       readonly settleMs: number;
       /** Whether a final read was stale at first, but correct once the nodes had polled `seq-kv` for longer. */
       readonly hasCaughtUp?: boolean;
+      /** Whether a request timed out after `FIRST_TIMEOUT_MS`, but not when the plan ran again. */
+      readonly answersSlowly?: boolean;
       /** A mistake whose effect a timer fixed later, or a problem in a long run that only the level `strict` reports. */
       readonly warning?: Counterexample | undefined;
       /**
@@ -56,6 +61,7 @@ export async function attempt(testCase: TestCase, context: Context): Promise<Att
   if (firstRun.kind !== 'failed') return firstRun;
   const { counterexample: first, trace } = firstRun;
   context.onSuspected?.(first);
+  const wasCutShort = hasShortTimeout(testCase.plan, context) && first.operation?.failure?.kind === 'timeout';
   const reruns: policy.Rerun[] = [];
   let run: Attempt = firstRun;
   for (;;) {
@@ -78,15 +84,15 @@ export async function attempt(testCase: TestCase, context: Context): Promise<Att
       const result = {
         ...(run.kind === 'failed' ? { settleMs } : run),
         unrepeated: isUnexplained ? first : undefined,
+        answersSlowly: wasCutShort,
       };
-      if (isLongPlan) return { ...result, kind, trace: run.trace };
-      // With a shorter time to settle than --plan uses, the warning's command might not show the problem. A timeout
-      // that did not happen again is no mistake, even if the node has also broken the protocol.
-      const isWarning = policy.showsMistake(first) && !policy.isTimeout(first) && settleMs >= SETTLE_MS;
+      if (isLongPlan || policy.isTimeout(first)) return { ...result, kind, trace: run.trace };
+      // With a shorter time to settle than --plan uses, the warning's command might not show the problem.
+      const isWarning = policy.showsMistake(first) && settleMs >= SETTLE_MS;
       return { ...result, kind, trace, warning: isWarning ? atLevel(first, 'strict') : undefined };
     }
-    // A slow wrong answer only counts if the first run shows it too, so that run has to wait for the answer.
-    if (facts.problem === 'slow answer' && policy.isTimeout(first) && hasShortTimeout(testCase.plan, context))
+    // A slow wrong answer only counts if the first run shows it too, so start again with the full timeout.
+    if (facts.problem === 'slow answer' && wasCutShort)
       return attempt(testCase, { ...context, answersSlowly: true });
     reruns.push(step);
     const affectsVerdict: boolean =

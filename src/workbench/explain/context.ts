@@ -34,7 +34,7 @@ export interface Context extends Hosts {
   readonly wasForwardedForever?: boolean;
   /** Whether the nodes caught up with `seq-kv` in an earlier plan, by polling it while they settled. */
   readonly catchesUp?: boolean;
-  /** Whether the program has only answered when its clients waited longer than they normally do in a first run. */
+  /** Whether the program has needed longer to answer a request than a first run normally allows. */
   readonly answersSlowly?: boolean;
   /**
    * Set while a counterexample is being shrunk. With `example`, the attempt cannot change the verdict, so it needs less

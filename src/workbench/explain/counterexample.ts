@@ -183,13 +183,12 @@ export function warningsIn(trace: PlanTrace, challenge: Challenge, check?: Check
   const warnings = toleratedErrorsIn(trace, challenge);
   if (hasBrokenProtocol(trace))
     warnings.push({ ...base, level: 'protocol', problem: 'a node broke the protocol' });
-  // If a small plan without faults had a timeout and passed nevertheless, its second run had none. The first run was
-  // then too short, or the machine too busy. In a plan with faults, only the final requests have to succeed.
+  // Timeouts only produce a warning under load. If a small plan had a timeout and passed nevertheless, its second run
+  // had none, so the machine was to blame. During a partition, requests are allowed to fail.
   const isUnderLoad = isLong(trace.plan) && isFaultFree(trace.plan);
-  const operation = trace.operations.find(({ final, failure }) =>
-    failure?.kind === 'timeout' && isFaultFree(trace.plan)
-      ? isUnderLoad
-      : failure && (final || failure.kind === 'malformed'),
+  const operation = trace.operations.find(
+    ({ final, failure }) =>
+      failure && (final || failure.kind === 'malformed' || (failure.kind === 'timeout' && isUnderLoad)),
   );
   if (operation !== undefined) {
     const problem =

@@ -596,9 +596,7 @@ test('a program whose replies take 1.6 s passes and times out in only one plan, 
     { challenge: lighter('3b'), hostsOn: hosted(slow) },
     { levels: ['required'], isSmallOnly: true },
   );
-  const timedOut = [...attempts.values()].filter(({ trace }) =>
-    trace.operations.some(({ failure }) => failure),
-  );
+  const timedOut = [...attempts.values()].filter((each) => each.kind !== 'failed' && each.answersSlowly);
   expect([counterexamples.map(({ problem }) => problem), attempts.size > 1, timedOut.length]).toEqual([
     [],
     true,
@@ -607,8 +605,8 @@ test('a program whose replies take 1.6 s passes and times out in only one plan, 
 });
 
 test.each([
-  [8000, 'passed'],
-  [11_000, 'failed'],
+  [9900, 'passed'],
+  [10_100, 'failed'],
 ])(
   'a node that waits 30 s to be spawned and then takes %d ms to answer init has %s, as the 10 s limit starts at the spawn',
   async (startMs, kind) => {

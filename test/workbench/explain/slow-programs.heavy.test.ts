@@ -112,6 +112,31 @@ describe.each(['read', 'add'])('a counter that delays each %s', (type) => {
   });
 });
 
+test.each(['read', 'add'])(
+  'a counter that only talks to its peers after a sleep in %s gets the same plans as without the sleep',
+  async (type) => {
+    const plansWith = async (delay: Delay): Promise<string[]> => {
+      const node = counter(type, async (ports) => {
+        await delay(ports);
+        for (const peer of ports.others) ports.tell(peer, { type: 'hello_ok', in_reply_to: 0 });
+      });
+      const { passed } = await findCounterexamples(
+        { challenge, hostsOn: observed(node) },
+        { levels: ['required'] },
+      );
+      return passed.map(({ text }) => text);
+    };
+    expect(await plansWith(sleeps(2000))).toEqual(await plansWith(async () => {}));
+  },
+);
+
+test('the status line does not claim that a slow counter has had its 5 s', async () => {
+  const statuses: string[] = [];
+  const hostsOn = observed(counter('read', sleeps(2000)));
+  await searchPlan(planOf('add n0'), { challenge, hostsOn, onStatus: (text) => void statuses.push(text) });
+  expect(statuses).toEqual(['checking whether n0 answers read requests in time']);
+});
+
 test('a slow counter that answers init twice gets a warning about the protocol, but none about a timeout', async () => {
   const hostsOn = observed((ports) => {
     ports.tell(ports.node.replace('n', 'c'), { type: 'init_ok', in_reply_to: 1 });
@@ -121,7 +146,7 @@ test('a slow counter that answers init twice gets a warning about the protocol, 
   expect(counterexamples.map(({ level }) => level)).toEqual(['protocol']);
 });
 
-test('a node that sets no timer and never answers fails after a confirming run of less than 5 s', async () => {
+test('a node that sets no timer and never answers fails after a confirming run of less than 3 s', async () => {
   const hostsOn = observed(() => () => undefined);
   const clocks: Clock[] = [];
   const inRealTime: HostsOn = (clock) => {
@@ -130,14 +155,14 @@ test('a node that sets no timer and never answers fails after a confirming run o
   };
   const testCase = { level: 'required', plan: planOf('add n0') } as const;
   const { kind } = await attempt(testCase, { challenge, hostsOn, inRealTime });
-  expect([kind, clocks.map((clock) => clock.nowMs() < 5000)]).toEqual(['failed', [true]]);
+  expect([kind, clocks.map((clock) => clock.nowMs() < 3000)]).toEqual(['failed', [true]]);
 });
 
 test.each([
   [9900, 'passed'],
   [10_500, 'failed'],
 ])(
-  'a counter that stores an add %i ms after its reply has %s, as it gets 10 s to settle',
+  'a counter gets 10 s to settle, so if it takes %i ms to store an acknowledged add, it has %s',
   async (ms, kind) => {
     const late: Node = (ports) => {
       const handle = counter('add', sleeps(ms))(ports);
