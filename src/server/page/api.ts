@@ -27,17 +27,19 @@ export class ApiError extends Error {
   override readonly name = 'ApiError';
   /** The HTTP status. */
   readonly status: number;
-  /**
-   * Whether the message tells the user what became of the request. That is not so after an internal error, nor after a
-   * gateway's own error, such as 504.
-   */
-  readonly statesOutcome: boolean;
+  /** The error code, or undefined if the body has no code in the server's form, such as `no_space`. */
+  readonly code: string | undefined;
 
-  /** `message` is undefined if the body does not have the server's format. */
-  constructor(message: string | undefined, status: number) {
-    super(message ?? `the server answered ${status}`);
+  constructor(body: unknown, status: number) {
+    const { code, message } = members(members(body)['error'] ?? {});
+    super(typeof message === 'string' ? message : `the server answered ${status}`);
     this.status = status;
-    this.statesOutcome = message !== undefined && (status < 500 || status === 503);
+    this.code = typeof code === 'string' && /^[a-z_]+$/.test(code) ? code : undefined;
+  }
+
+  /** Whether the message tells the user what became of the request. An internal error or a gateway's error does not. */
+  get statesOutcome(): boolean {
+    return this.code !== undefined && (this.status < 500 || this.status === 503);
   }
 }
 
@@ -93,7 +95,9 @@ export async function increment(key: string, amount: number): Promise<number> {
   const reply = await send().catch((error: unknown) => {
     if (error instanceof ApiError || elapsedMs() > RETRY_FOR_MS) throw error;
     return send().catch((cause: unknown) => {
-      throw new Error(NO_ANSWER, { cause });
+      const detail =
+        cause instanceof ApiError ? `, and the retry failed (${cause.code ?? cause.status})` : '';
+      throw new Error(NO_ANSWER + detail, { cause });
     });
   });
   const [result] = list(members(reply)['results'], 1);
@@ -129,13 +133,8 @@ async function request(path: string, options: RequestOptions): Promise<unknown> 
     .then(parseJson)
     .catch(() => undefined);
   if (response === undefined || body === undefined) throw new Error(NO_ANSWER);
-  if (!response.ok) throw new ApiError(messageIn(body), response.status);
+  if (!response.ok) throw new ApiError(body, response.status);
   return body;
-}
-
-function messageIn(body: unknown): string | undefined {
-  const { message } = members(members(body)['error'] ?? {});
-  return typeof message === 'string' ? message : undefined;
 }
 
 /**

@@ -78,12 +78,22 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
   });
 
   test.each([
-    ['meets an outage of etcd', outage, false],
-    ['is lost', breaks, false],
-    ['needs a new token', answers(401, { error: { code: 'unauthorized', message: 'wrong token' } }), true],
-  ])('may have counted if a proxy has answered 502, and the retry %s', async (_, retry, asksForToken) => {
-    const outcome = await addWith(inTurn(counts, badGateway), retry);
-    expect(outcome).toEqual({ text: NO_ANSWER, asksForToken, value: 1, attempts: 2 });
+    ['meets an outage of etcd', outage, ', and the retry failed (unavailable)'],
+    ['is lost', breaks, ''],
+  ])('may have counted if a proxy has answered 502, and the retry %s', async (_, retry, detail) => {
+    const text = `no answer from the server${detail}; ${MAY_HAVE_COUNTED}`;
+    expect(await addWith(inTurn(counts, badGateway), retry)).toEqual({
+      text,
+      asksForToken: false,
+      value: 1,
+      attempts: 2,
+    });
+  });
+
+  test('may have counted, and makes the page ask for a token, if only the retry is unauthorized', async () => {
+    const unauthorized = answers(401, { error: { code: 'unauthorized', message: 'wrong token' } });
+    const outcome = await addWith(inTurn(counts, badGateway), unauthorized);
+    expect(outcome).toMatchObject({ text: expect.stringContaining(MAY_HAVE_COUNTED), asksForToken: true });
   });
 
   test.each([
@@ -103,8 +113,10 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
 
   test.each([
     [503, { message: 'no upstream' }],
+    [503, { error: { code: 503, message: 'try again' } }],
+    [500, { error: { code: 'internal', message: 'a bug' } }],
     [504, { error: { code: 'GatewayTimeout', message: 'try again' } }],
-  ])('may have counted if a gateway answers %i with %j', async (status, json) => {
+  ])('may have counted if the response is %i with %j', async (status, json) => {
     const outcome = await addWith(inTurn(counts, answers(status, json)));
     expect(outcome).toMatchObject({ text: expect.stringContaining(MAY_HAVE_COUNTED), value: 1 });
   });
