@@ -27,14 +27,15 @@ export class ApiError extends Error {
   override readonly name = 'ApiError';
   /** The HTTP status. */
   readonly status: number;
-  /** The error code, or undefined if the body has no code in the server's form, such as `no_space`. */
+  /** The error code, such as `no_space`. It is undefined if the body does not have the server's format. */
   readonly code: string | undefined;
 
   constructor(body: unknown, status: number) {
     const { code, message } = members(members(body)['error'] ?? {});
     super(typeof message === 'string' ? message : `the server answered ${status}`);
     this.status = status;
-    this.code = typeof code === 'string' && /^[a-z_]+$/.test(code) ? code : undefined;
+    const hasOwnFormat = typeof message === 'string' && typeof code === 'string' && /^[a-z_]+$/.test(code);
+    this.code = hasOwnFormat ? code : undefined;
   }
 
   /** Whether the message tells the user what became of the request. An internal error or a gateway's error does not. */

@@ -31,8 +31,9 @@ const TIMERLESS_TIMEOUT_MS = 1000;
 const PRIORITY = { rerun: 1, long: -1 };
 
 /**
- * The result of a plan. `trace` is that of its first run, unless the plan has not failed and that run was long or had a
- * timeout. Such a run may have ended early, so the last run's trace is used to choose further plans and to find warnings.
+ * The result of a plan. `trace` normally comes from the first run. If the plan has not failed, but is long or was repeated
+ * because of a timeout, `trace` comes from the last run, because the first run may have ended early. The search uses
+ * `trace` to choose further plans and to find warnings.
  */
 export type Attempt = { readonly trace: PlanTrace } & (
   | { readonly kind: 'failed'; readonly counterexample: Counterexample }
@@ -86,7 +87,10 @@ export async function attempt(testCase: TestCase, context: Context): Promise<Att
         unrepeated: isUnexplained ? first : undefined,
         answersSlowly: wasCutShort,
       };
-      if (isLongPlan || policy.isTimeout(first)) return { ...result, kind, trace: run.trace };
+      if (isLongPlan || policy.isTimeout(first)) {
+        // Only lockstep can measure timers, so keep what the first run saw.
+        return { ...result, kind, trace: { ...run.trace, shortestTimerMs: trace.shortestTimerMs } };
+      }
       // With a shorter time to settle than --plan uses, the warning's command might not show the problem.
       const isWarning = policy.showsMistake(first) && settleMs >= SETTLE_MS;
       return { ...result, kind, trace, warning: isWarning ? atLevel(first, 'strict') : undefined };

@@ -115,6 +115,7 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
     [503, { message: 'no upstream' }],
     [503, { error: { code: 503, message: 'try again' } }],
     [500, { error: { code: 'internal', message: 'a bug' } }],
+    [503, { error: { code: 'upstream_reset' } }],
     [504, { error: { code: 'GatewayTimeout', message: 'try again' } }],
   ])('may have counted if the response is %i with %j', async (status, json) => {
     const outcome = await addWith(inTurn(counts, answers(status, json)));

@@ -1,5 +1,5 @@
 /** Tests the rule that decides whether a failed run fails the program, and the facts that the rule is based on. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
 import type { Level } from '../../../src/workbench/challenges/challenge.ts';
@@ -592,16 +592,13 @@ test('a program whose replies take 1.6 s passes and times out in only one plan, 
       return handle(body, src);
     };
   };
+  const inRealTime = vi.fn<HostsOn>(hosted(slow));
   const { counterexamples, attempts } = await findCounterexamples(
-    { challenge: lighter('3b'), hostsOn: hosted(slow) },
+    { challenge: lighter('3b'), hostsOn: hosted(slow), inRealTime },
     { levels: ['required'], isSmallOnly: true },
   );
-  const timedOut = [...attempts.values()].filter((each) => each.kind !== 'failed' && each.answersSlowly);
-  expect([counterexamples.map(({ problem }) => problem), attempts.size > 1, timedOut.length]).toEqual([
-    [],
-    true,
-    1,
-  ]);
+  const reruns = inRealTime.mock.calls.length;
+  expect([counterexamples.map(({ problem }) => problem), attempts.size > 1, reruns]).toEqual([[], true, 1]);
 });
 
 test.each([

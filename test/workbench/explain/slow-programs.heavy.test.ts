@@ -130,6 +130,13 @@ test.each(['read', 'add'])(
   },
 );
 
+test('the trace of a slow counter has the answers of the confirming run, and the timer that the first run saw', async () => {
+  const node = counter('read', sleeps(2000));
+  const testCase = { level: 'required', plan: planOf('add n0') } as const;
+  const { trace } = await attempt(testCase, { challenge, hostsOn: observed(node), inRealTime: hosted(node) });
+  expect([trace.operations.at(-1)?.value, trace.shortestTimerMs]).toEqual([2, 2000]);
+});
+
 test('the status line does not claim that a slow counter has had its 5 s', async () => {
   const statuses: string[] = [];
   const hostsOn = observed(counter('read', sleeps(2000)));
