@@ -15,6 +15,7 @@ import * as facts from '../facts/facts.ts';
 import { sentBy } from '../facts/peer-messages.ts';
 import type { Timers } from '../hosts/host.ts';
 import { isFaultFree, isLong } from '../run/plan.ts';
+import type { Trace } from '../run/trace.ts';
 import type { Counterexample } from './counterexample.ts';
 
 /**
@@ -168,11 +169,18 @@ function problemOf({ first, latest, reruns, isShrinking }: History): RunFacts['p
 }
 
 /** Whether the problem is that a node did not answer a request, `init` or `topology` in time. */
-export function isTimeout({ kind, operation, trace: { stopped } }: Counterexample): boolean {
+export function isTimeout({ kind, operation, trace }: Counterexample): boolean {
+  const { stopped } = trace;
   // A node that answers a request or `init` with an error was not too slow.
   if (kind === 'unanswered') return operation.failure?.kind === 'timeout';
-  return stopped?.kind === 'refusal' && stopped.reply === undefined;
+  return (stopped?.kind === 'refusal' && stopped.reply === undefined) || endsInLateReply(trace);
 }
+
+/** Whether the run was stopped because a node replied to a request after its client had timed out and left. */
+const endsInLateReply = ({ stopped, protocolProblems, operations }: Trace): boolean =>
+  stopped?.kind === 'protocol' &&
+  protocolProblems.some(({ kind }) => kind === 'late') &&
+  operations.some(({ failure }) => failure?.kind === 'timeout');
 
 /** Whether the problem is a wrong final answer that a timer might fix if the nodes had more time to settle. */
 export function maySettle(found: Counterexample): boolean {
@@ -186,6 +194,8 @@ export function maySettle(found: Counterexample): boolean {
 /** Whether no timer can be the reason for the problem, either by firing too early or by not having fired yet. */
 export function isCertain(found: Counterexample): boolean {
   const { trace } = found;
+  // Lockstep rounds timers up, so a node that sleeps for 4.8 s is late there, although it is in time under Maelstrom.
+  if (endsInLateReply(trace) && !trace.isRealTime && hasSetTimers(trace)) return false;
   // A node that reads stale values and also has a timer, such as a heartbeat, gave the same answer after it had fired.
   if (trace.hasLasted) return true;
   // A node that keeps its count only in memory has nowhere to get it back from.

@@ -90,6 +90,16 @@ describe.each(['read', 'add'])('a counter that delays each %s', (type) => {
     expect([counterexamples.map(({ problem }) => problem), inconclusive.length]).toEqual([[], 0]);
   });
 
+  test('passes without a warning if lockstep rounds its sleep of 4.8 s up to 5 s', async () => {
+    const hostsOn = observed(counter(type, sleeps(5000)));
+    const inRealTime = observed(counter(type, sleeps(4800)));
+    const { counterexamples, inconclusive } = await findCounterexamples(
+      { challenge, hostsOn, inRealTime },
+      { levels: ['required', 'strict'], isSmallOnly: true },
+    );
+    expect([counterexamples.map(({ problem }) => problem), inconclusive.length]).toEqual([[], 0]);
+  });
+
   test('fails if it sleeps for 5.1 s', async () => {
     const { counterexamples } = await search(counter(type, sleeps(5100)));
     expect(counterexamples).toMatchObject([
