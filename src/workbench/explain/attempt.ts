@@ -135,6 +135,8 @@ function alone(context: Context, start: StartRun): Promise<Attempt> {
 /** Returns the time to settle for the last of `reruns`. `neededMs` is the time that earlier plans needed. */
 function settleTimeFor(first: Counterexample, reruns: readonly policy.Rerun[], neededMs: number): number {
   if (reruns.includes('full settle')) return FULL_SETTLE_MS;
+  // A node that retries through a partition only replies after its next retry, which can come later than in lockstep.
+  if (policy.endsInLateReply(first.trace) && !isFaultFree(first.trace.plan)) return FULL_SETTLE_MS;
   const timerMs = policy.maySettle(first) ? first.trace.pendingMs + MARGIN_MS : 0;
   return Math.max(SETTLE_MS, neededMs, timerMs);
 }

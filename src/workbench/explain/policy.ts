@@ -177,9 +177,9 @@ export function isTimeout({ kind, operation, trace }: Counterexample): boolean {
 }
 
 /** Whether the run was stopped because a node replied to a request after its client had timed out and left. */
-const endsInLateReply = ({ stopped, protocolProblems, operations }: Trace): boolean =>
+export const endsInLateReply = ({ stopped, protocolProblems, operations }: Trace): boolean =>
   stopped?.kind === 'protocol' &&
-  protocolProblems.some(({ kind }) => kind === 'late') &&
+  protocolProblems.some(({ kind, silenced }) => kind === 'late' && silenced) &&
   operations.some(({ failure }) => failure?.kind === 'timeout');
 
 /** Whether the problem is a wrong final answer that a timer might fix if the nodes had more time to settle. */

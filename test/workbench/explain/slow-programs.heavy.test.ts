@@ -147,6 +147,19 @@ test('the trace of a slow counter has the answers of the confirming run, and the
   expect([trace.operations.at(-1)?.value, trace.shortestTimerMs]).toEqual([2, 2000]);
 });
 
+test('a late reply after a partition fails a counter even if the reply comes later in the confirming run', async () => {
+  const hostsOn = observed(counter('add', sleeps(6000)));
+  const inRealTime = observed(counter('add', sleeps(7800)));
+  const { counterexamples } = await searchPlan(planOf('partition n0, add n0'), {
+    challenge,
+    hostsOn,
+    inRealTime,
+  });
+  expect(counterexamples.map(({ level, cause }) => [level, cause?.id])).toEqual([
+    ['required', 'answers-late'],
+  ]);
+});
+
 test('the status line does not claim that a slow counter has had its 5 s', async () => {
   const statuses: string[] = [];
   const hostsOn = observed(counter('read', sleeps(2000)));
