@@ -12,9 +12,9 @@
  * The requests that arrive during a pause are its *backlog*. Reading thousands of them can take many seconds. Once the
  * process has been idle, it has read them all, apart from pipelined requests that wait for an earlier response.
  *
- * The store on etcd refuses a request if the pause and the time since its end add up to more than a quarter of the
- * idempotency window. So any pause can cause refusals if the window is below about 25 s (see `MIN_BACKLOG_MS`), or below
- * about four minutes under full load (see `MAX_BACKLOG`).
+ * While a backlog may be waiting, the store on etcd refuses a request with an idempotency key if the pause began more
+ * than a quarter of the idempotency window ago. So any pause can cause refusals if the window is below about 25 s (see
+ * `MIN_BACKLOG_MS`), or below about four minutes under full load (see `MAX_BACKLOG`).
  */
 import type { Clock } from '../../common/runtime/clock.ts';
 
