@@ -19,11 +19,15 @@ import type { Trace } from '../run/trace.ts';
 import type { Counterexample } from './counterexample.ts';
 
 /**
- * The kinds of run that follow the first run of a plan. All of them are in real time.
+ * The ways to run a plan again if its first run has failed without proving a mistake. Each one rules out a harmless
+ * reason for the failure. All of them use the real clock, as Maelstrom does.
  *
- * - `real time`: the plan runs as it would under Maelstrom, with enough time to settle for the pending timer to fire.
- * - `full settle`: the nodes get up to Maelstrom's 10 s to settle before the final reads.
- * - `confirm`: the previous run is repeated. If this run could fail the program, no other run is in progress meanwhile.
+ * - `real time` rules out that lockstep caused the failure. If a final read was wrong while a node had a pending timer,
+ *   this run waits for that timer before its final reads.
+ * - `full settle` rules out that the nodes only needed more time to agree. The run waits up to Maelstrom's 10 s before
+ *   its final reads.
+ * - `confirm` rules out that the machine was too busy. It repeats the previous run. If the result decides the verdict,
+ *   `explain` normally runs nothing else at the same time.
  */
 export type Rerun = 'real time' | 'full settle' | 'confirm';
 
