@@ -272,10 +272,11 @@ export class Nodes implements NodeControl {
     const { clock, lateRepliesSilence } = this.#options;
     const { dest } = message;
     if (!lateRepliesSilence) return;
-    // Only blame the node if it had the request for the client's whole timeout. It cannot know that it was paused, or
-    // that the request was delayed in the network.
+    // Only blame the node if it has had the request for the client's whole timeout by now. It cannot know that it was
+    // paused or restarted, or that the request was delayed in the network. Measuring up to the moment when the client
+    // gave up would leave the verdict to chance, because that time differs from the timeout only by the clock's jitter.
     const hasMs = Math.max(incarnation.resumedMs, incarnation.askedMs.get(dest) ?? -Infinity);
-    if (hasMs > (this.#gaveUpMs.get(dest) ?? leftMs) - CLIENT_TIMEOUT_MS) return;
+    if (clock.nowMs() - hasMs < CLIENT_TIMEOUT_MS) return;
     const lateMs = Math.ceil(clock.nowMs() - leftMs);
     const text = `replied ${lateMs} ms after ${dest} had ${hasGone ? 'gone' : 'given up'}: ${toJson(message)}`;
     this.#report(nodeId, incarnation, { kind: 'late', text, silenced: hasGone });

@@ -1,7 +1,7 @@
 /**
  * A node that breaks the protocol is silenced, as in Maelstrom: its further output is ignored, and the run continues.
  */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Body, Message } from '../../../src/common/message.ts';
 import { CLIENT_TIMEOUT_MS } from '../../../src/workbench/run/client.ts';
 import type { HostEvents } from '../../../src/workbench/hosts/host.ts';
@@ -64,6 +64,7 @@ async function start({ lateRepliesSilence = true, initMs = 0, drawn = 0 } = {}) 
   };
   return {
     settings,
+    clock,
     network,
     nodes,
     protocolProblems: nodes.protocolProblems,
@@ -130,6 +131,63 @@ test('a late reply is excused if the node was restarting while the client waited
   network.detach('c2');
   say('n0', 'c2');
   expect(protocolProblems.map(({ kind }) => kind)).toEqual(['late']);
+});
+
+describe.each([
+  { client: 'has left', hasLeft: true },
+  { client: 'has timed out but stays', hasLeft: false },
+])('a reply to a client that $client', ({ hasLeft }) => {
+  /**
+   * Returns the problems of a run in which the client begins to wait at time 0, `obstacle` keeps its request from the node
+   * until `untilMs`, and the node replies `tookMs` after that.
+   */
+  async function problemsOf(obstacle: string, untilMs: number, tookMs: number) {
+    const { settings, clock, network, nodes, protocolProblems, say, advance } = await start();
+    if (obstacle === 'a pause') {
+      nodes.pause('n0');
+      clock.after(untilMs, () => nodes.resume('n0'));
+    } else if (obstacle === 'a restart') {
+      settings.initMs = untilMs;
+      nodes.kill('n0');
+      nodes.restart('n0');
+    }
+    const request = { src: 'c0', dest: 'n0', body: { type: 'add' } };
+    clock.after(obstacle === 'the network' ? untilMs : 0, () => network.send(request));
+    clock.after(CLIENT_TIMEOUT_MS, () => {
+      nodes.gaveUp('c0');
+      if (hasLeft) network.detach('c0');
+    });
+    await advance(untilMs + tookMs);
+    say('n0', 'c0', { type: 'add_ok' });
+    return protocolProblems;
+  }
+  const late = [{ kind: 'late', silenced: hasLeft }];
+
+  test.each([0, 0.5])("is the node's fault if the request took %s ms to arrive", async (delayMs) => {
+    expect(await problemsOf('the network', delayMs, 6000)).toMatchObject(late);
+  });
+
+  describe.each(['the network', 'a pause', 'a restart'])('after %s held up the request', (obstacle) => {
+    test.each([2000, 7000])('for %s ms is excused if the node then takes less than 5 s', async (heldMs) => {
+      expect(await problemsOf(obstacle, heldMs, CLIENT_TIMEOUT_MS - 1)).toEqual([]);
+    });
+
+    test.each([2000, 7000])("for %s ms is the node's fault if the node then takes 5 s", async (heldMs) => {
+      expect(await problemsOf(obstacle, heldMs, CLIENT_TIMEOUT_MS)).toMatchObject(late);
+    });
+  });
+});
+
+test('a prompt reply is not late because an earlier request of the same client has timed out', async () => {
+  const { network, nodes, protocolProblems, say, advance } = await start();
+  const request = { src: 'c0', dest: 'n0', body: { type: 'read' } };
+  network.send(request);
+  await advance(CLIENT_TIMEOUT_MS);
+  nodes.gaveUp('c0');
+  network.send(request);
+  await advance(10);
+  say('n0', 'c0', { type: 'read_ok' });
+  expect(protocolProblems).toEqual([]);
 });
 
 test('requests from clients are held back until a restarted node has answered init, but messages from nodes are not', async () => {
