@@ -147,8 +147,10 @@ function httpServerFor(
 ): HttpServer {
   // The OpenAPI document takes some milliseconds to build, so build it on the first request instead of at startup.
   let openApi: string | undefined;
+  // SIGHUP can replace the keys, but can neither add the first nor remove the last.
+  const hasClusterKey = options.engine.store === 'disk' && options.engine.cluster.keyring.isKeyed;
   return new HttpServer({
-    access: { ...options, tokens, isInsecure: isInsecure(options) },
+    access: { ...options, tokens, isInsecure: isInsecure(options), hasClusterKey },
     tls,
     page,
     openApi: () => (openApi ??= openApiText(version)),

@@ -33,6 +33,8 @@ export interface Access {
    * public names.
    */
   readonly allowedHosts: readonly string[];
+  /** Whether messages between peers are signed, with a cluster key or with the token that stands in for one. */
+  readonly hasClusterKey?: boolean;
   /** The key prefixes from `--count-views`. Anybody may increment these counters by loading `/views/KEY.svg`. */
   readonly viewsPrefixes?: readonly string[];
   /** The value of `--max-counters`. Views stop creating new counters when half of this limit is used. */

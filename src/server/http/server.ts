@@ -19,6 +19,7 @@ import type { LifeState } from '../life.ts';
 import { type Access, admit, checkHost, checkOrigin, corsHeaders, preflightHeaders } from './access.ts';
 import { maxMergeBytesOf } from './body.ts';
 import { answerClientError } from './client-error.ts';
+import { peer } from './cluster-routes.ts';
 import { Connections } from './connections.ts';
 import type { Metrics } from './metrics.ts';
 import { errorReply, jsonReply, type Reply } from './reply.ts';
@@ -247,8 +248,10 @@ export class HttpServer {
     const { access } = this.#options;
     const { path, query } = target;
     const authority = authorityOf(request, target);
-    checkHost(access, authority, this.#isReachable);
     const { method = '' } = request;
+    // Peers may know this server by any name. A page that uses DNS rebinding gains nothing, because it cannot sign.
+    const needsSignature = access.hasClusterKey && found?.route === peer && method === peer.method;
+    if (!needsSignature) checkHost(access, authority, this.#isReachable);
     if (found === undefined) {
       const hint = /^\/(?:counter|badge|views)\/.*\//.test(path) ? ': a slash in a key is written %2F' : '';
       throw new ApiError('not_found', adviceFor(method, path) ?? `there is nothing at ${path}${hint}`);
