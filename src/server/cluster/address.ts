@@ -8,7 +8,7 @@ import { type BlockList, isIP } from 'node:net';
 /** `host:port`, with an IPv6 address in brackets. */
 export type Address = string;
 
-interface HostAndPort {
+export interface HostAndPort {
   readonly host: string;
   readonly port: number;
 }

@@ -59,6 +59,8 @@ export class MemberTable {
       registeredMs: undefined,
       reason: '',
       warning: '',
+      error: undefined,
+      hasLedToPeer: false,
       nextMs: Infinity,
       failures: 0,
       heardMs: undefined,

@@ -81,9 +81,14 @@ export interface Member {
   /** A readable explanation of the state, for logs and `GET /discovery`. Empty if the member is alive. */
   reason: string;
   /**
-   * The last warning about this member's key, certificate or version, kept to avoid repeats. Cleared when it answers.
+   * The last reason for refusing this member that was logged, such as a wrong key. It is kept to avoid repeats, and
+   * cleared when the member answers.
    */
   warning: string;
+  /** Why the last attempt to identify the process at this address failed. Undefined if it succeeded, or before the first. */
+  error: Error | undefined;
+  /** Whether this member has been a peer, or an alias of a peer, in this run. */
+  hasLedToPeer: boolean;
   /** The time of the member's next check, by `clock.nowMs()`. */
   nextMs: number;
   /** Consecutive requests without a response. */

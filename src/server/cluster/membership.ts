@@ -388,11 +388,13 @@ export class Membership {
 
   /** Asks the process at a member's address to identify itself, and updates or deletes the member accordingly. */
   async #verify(member: Member): Promise<void> {
+    if (!isPeer(member)) this.#options.dropFallback(member.address);
     const askedMs = this.#options.clock.nowMs();
     const answered = await this.#members.busy(member, () => this.#identify(member.address));
     if (answered instanceof Error) {
       // Ignore the failure if the member answered another request in the meantime. It may have just started.
       if ((member.heardMs ?? -Infinity) > askedMs) return;
+      member.error = answered;
       if (answered instanceof UntrustedPeerError && member.warning !== answered.message) {
         member.warning = answered.message;
         this.#options.warn(`${member.address} is refused: ${answered.message}`);
@@ -418,6 +420,7 @@ export class Membership {
     const self = this.#options.self();
     member.failures = 0;
     member.warning = '';
+    member.error = undefined;
     member.heardMs = this.#options.clock.nowMs();
     const before = member.process;
     member.process = { id, bootId };
@@ -524,6 +527,7 @@ export class Membership {
     const sinceMs = this.#options.clock.nowMs() - (member.heardMs ?? 0);
     if (isThere && !isYounger(answered.from, { upMs: upMs + sinceMs, bootId })) {
       const reason = `its node id '${answered.from.id}' is already used by ${other.address}`;
+      member.warning = reason;
       this.#options.log(`${member.address} is refused: ${reason}`);
       this.#settle(member, 'duplicate', reason, RECHECK_MS);
       return false;
@@ -579,7 +583,9 @@ export class Membership {
     } else if (body.type === 'refused' && body.why === 'repeated') {
       this.#detector.answered(member, member.state, body.message);
     } else {
-      // A different process has answered at this address, so find out who it is.
+      // A different process has answered at this address, so find out who it is. If a name's two addresses lead to two
+      // servers, open connections to both would make the servers take turns.
+      this.#options.dropFallback(member.address);
       await this.#verify(member);
     }
   }
@@ -649,6 +655,7 @@ export class Membership {
     );
     const wasPeer = isPeer(member);
     member.state = state;
+    member.hasLedToPeer ||= isPeer(member) || state === 'alias';
     if (wasPeer || isPeer(member)) member.peerMs = this.#options.clock.nowMs();
     if (isPeer(member) && member.process !== undefined) this.#notePeer(member.process.id, member.address);
     member.reason = reason;
@@ -673,6 +680,8 @@ interface MembershipOptions {
   /** Logs a problem that an operator has to fix. */
   readonly warn: Log;
   readonly ask: Ask;
+  /** Makes the next request to a host name try the name's first address again (see `Transport`). */
+  readonly dropFallback: (address: Address) => void;
   readonly replication: Pick<Replication, 'digest' | 'compareWith' | 'leave'>;
   /**
    * Called when a member becomes a peer, or when a new process answers at a peer's address. `isYounger` is true if this

@@ -24,6 +24,11 @@ import {
 export interface Transport {
   /** Sends a request, and resolves with the text of the response. Rejects if none arrives within `timeoutMs`. */
   send(address: Address, text: string, timeoutMs: number): Promise<string>;
+  /**
+   * Closes the idle connections to a host name that have fallen back to its second IP address. They may lead to the wrong
+   * program, and would stay in use after the peer has started at the first address. Simulations have no host names.
+   */
+  dropFallback?(address: Address): void;
 }
 
 interface PeerRpcOptions {
@@ -48,6 +53,13 @@ export const UNKNOWN_KEY = 'with a key of this cluster';
 export class KeyError extends UntrustedPeerError {
   constructor() {
     super('its cluster key differs from the key of this server: give both servers the same key');
+  }
+}
+
+/** The server at an address does not accept the host name in that address. */
+export class UnknownHostError extends RpcError {
+  constructor(host: string) {
+    super(`it responds with status 421: start it with --allow-host ${host}`);
   }
 }
 

@@ -1,9 +1,9 @@
 /** Tests the server as a process: its command line, its environment variables, signals and its log. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { networkInterfaces } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { hasIpv6 } from '../../support/process/host-names.ts';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { serverHelp } from '../../../src/server/commands/server-options.ts';
 import { objectFrom } from '../../support/json.ts';
@@ -139,10 +139,6 @@ describe("the server's log", () => {
     expect(await server.kill('SIGTERM')).toMatchObject({ status: 0 });
   });
 });
-
-const hasIpv6 = Object.values(networkInterfaces()).some((all) =>
-  all?.some(({ address }) => address === '::1'),
-);
 
 test.skipIf(!hasIpv6)('--host [0:0::1] is normalized, and logged as http://[::1]', async () => {
   const server = await startServer({ args: ['--host', '[0:0::1]'] });

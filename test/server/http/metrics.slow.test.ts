@@ -208,6 +208,8 @@ test('the metric of peers by state counts an unreachable server once, even if it
     failures: 0,
     heardMs: undefined,
     isBusy: false,
+    error: undefined,
+    hasLedToPeer: false,
   });
   const members = [
     member('localhost:1', 'unreachable', 'node-2'),

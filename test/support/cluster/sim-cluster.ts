@@ -14,6 +14,8 @@ export interface ServerSetup {
   readonly nodeId?: string;
   readonly host?: string;
   readonly port?: number;
+  /** The value of `--advertise`. */
+  readonly advertise?: Address;
   readonly cluster?: string;
   readonly keys?: readonly string[];
   readonly maxPeers?: number;
@@ -40,6 +42,8 @@ export class SimCluster {
   /** Every request that has been sent, with the host of its sender and the address of its receiver. */
   readonly requests: { readonly from: string; readonly to: Address; readonly text: string }[] = [];
   readonly beacons: { readonly host: string; readonly text: string }[] = [];
+  /** The addresses at which requests fail at once, each with a function that returns the error. */
+  readonly errors = new Map<Address, () => Error>();
   delayMs = 1;
   /** The probability that a message is lost, from 0 to 1. */
   loss = 0;
@@ -158,7 +162,7 @@ export class SimServer {
     this.cluster = new Cluster({
       name: cluster,
       bootId,
-      at: port,
+      at: setup.advertise ?? port,
       keyring: new Keyring(keys),
       maxPeers,
       isFinding,
@@ -211,6 +215,8 @@ export class SimServer {
       send: (address, text, timeoutMs) =>
         new Promise((resolve, reject) => {
           sim.requests.push({ from: this.host, to: address, text });
+          const error = sim.errors.get(address)?.();
+          if (error !== undefined) return reject(error);
           this.#clock.after(timeoutMs, () => reject(new RpcError('no answer')));
           const other = sim.servers.get(address);
           const otherHost = other?.host ?? address.replace(/:\d+$/, '');

@@ -4,22 +4,28 @@
  * One name can resolve to several servers that come and go, like the name of a service in Docker Compose or a headless
  * service in Kubernetes.
  */
-import { lookup } from 'node:dns/promises';
+import dns from 'node:dns/promises';
 import { isIP } from 'node:net';
 import type { Clock, Timer } from '../../../common/runtime/clock.ts';
 import { type Address, formatAddress, parseAddress } from '../address.ts';
 import type { Cluster } from '../cluster.ts';
 
 const LOOKUP_MS = 15_000;
+/**
+ * When the entries that have not become peers are first logged. This is shortly after the second look-up, because the
+ * name of a container that starts together with this server often has no address at the first.
+ */
+const FIRST_CHECK_MS = LOOKUP_MS + 2000;
 
-type Listener = Pick<Cluster, 'addConfiguredPeer' | 'dropConfiguredPeer'>;
+type Listener = Pick<Cluster, 'addConfiguredPeer' | 'dropConfiguredPeer' | 'checkConfiguredPeers'>;
 
 export class ConfiguredPeers {
   /** The addresses of each configured peer at the last look-up that succeeded. */
   readonly #addresses: Map<Address, readonly Address[]>;
   readonly #clock: Clock;
   readonly #cluster: Listener;
-  #timer: Timer | undefined;
+  #lookupTimer: Timer | undefined;
+  #checkTimer: Timer | undefined;
   #isStopped = false;
 
   constructor(peers: readonly Address[], clock: Clock, cluster: Listener) {
@@ -27,11 +33,21 @@ export class ConfiguredPeers {
     this.#clock = clock;
     this.#cluster = cluster;
     void this.#resolve();
+    this.#checkIn(FIRST_CHECK_MS);
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#timer?.cancel();
+    this.#lookupTimer?.cancel();
+    this.#checkTimer?.cancel();
+  }
+
+  /** The checks have a timer of their own, so that a look-up that hangs does not delay them. */
+  #checkIn(delayMs: number): void {
+    this.#checkTimer = this.#clock.after(delayMs, () => {
+      this.#cluster.checkConfiguredPeers(this.#addresses);
+      this.#checkIn(LOOKUP_MS);
+    });
   }
 
   async #resolve(): Promise<void> {
@@ -45,7 +61,7 @@ export class ConfiguredPeers {
         for (const address of found) this.#cluster.addConfiguredPeer(address);
       }),
     );
-    if (!this.#isStopped) this.#timer = this.#clock.after(LOOKUP_MS, () => void this.#resolve());
+    if (!this.#isStopped) this.#lookupTimer = this.#clock.after(LOOKUP_MS, () => void this.#resolve());
   }
 }
 
@@ -57,7 +73,7 @@ async function addressesOf(peer: Address): Promise<Address[]> {
   const { host, port } = parseAddress(peer) ?? { host: '', port: 0 };
   if (isIP(host) !== 0) return [peer];
   try {
-    const found = await lookup(host, { all: true });
+    const found = await dns.lookup(host, { all: true });
     const ipv4 = found.filter(({ family }) => family === 4);
     const hosts = ipv4.length > 0 ? ipv4 : found;
     return hosts.length === 1 ? [peer] : hosts.map(({ address }) => formatAddress({ host: address, port }));

@@ -4,16 +4,31 @@
  * Addresses can come from other servers, so the transport limits what they can make it do. An address has only a host
  * and a port, the path is fixed, and redirects are not followed. With `--peer-ranges`, the transport connects only to
  * IP addresses in those ranges, which it checks after resolving a name.
+ *
+ * A name such as `localhost` often has an IPv6 and an IPv4 address, while its server listens on only one of them. So a
+ * connection tries the name's first address, and then the first address of the other family, which is called the
+ * fallback. Further addresses are not tried, because they usually belong to other servers.
+ *
+ * Node.js abandons the first address when it begins the fallback, so it must not do that while a slow link could still
+ * succeed. A request on a new connection needs at least two round trips, and connecting is one of them. The first address
+ * therefore gets half of the request's timeout.
  */
-import { lookup } from 'node:dns';
+import dns from 'node:dns';
 import { Agent } from 'node:http';
 import { Agent as TlsAgent } from 'node:https';
-import { type BlockList, type LookupFunction, isIP } from 'node:net';
+import { type BlockList, type LookupFunction, type Socket, isIP } from 'node:net';
 import { asError } from '../../../common/runtime/error.ts';
 import { exchange } from '../../../common/runtime/http-exchange.ts';
 import type { TlsMaterial } from '../../../common/runtime/tls-material.ts';
-import { type Address, isAllowed, parseAddress } from '../address.ts';
-import { KeyError, RpcError, type Transport, UNKNOWN_KEY, UntrustedPeerError } from '../peer-rpc.ts';
+import { type Address, type HostAndPort, isAllowed, parseAddress } from '../address.ts';
+import {
+  KeyError,
+  RpcError,
+  type Transport,
+  UNKNOWN_KEY,
+  UnknownHostError,
+  UntrustedPeerError,
+} from '../peer-rpc.ts';
 
 /** The path of all requests between peers. */
 export const PEER_PATH = '/peer';
@@ -21,7 +36,12 @@ export const PEER_PATH = '/peer';
 /** The maximum size of a request or a response between peers. */
 export const MAX_MESSAGE_BYTES = 2 ** 20;
 
-const CONNECTIONS = { keepAlive: true, maxSockets: 8 };
+const CONNECTIONS = { keepAlive: true, maxSockets: 8, autoSelectFamily: true };
+/**
+ * How long a name's first address gets while a connection to its fallback is open. If the first address drops packets,
+ * each further connection would otherwise wait for seconds.
+ */
+const FAILED_ADDRESS_MS = 100;
 
 export class HttpTransport implements Transport {
   #agent: Agent;
@@ -31,16 +51,7 @@ export class HttpTransport implements Transport {
   constructor(ranges: BlockList | undefined, tls?: TlsMaterial) {
     this.#ranges = ranges;
     this.#agent = agentFor(tls);
-    this.#lookup = (hostname, options, callback) => {
-      lookup(hostname, { ...options, all: true }, (error, found) => {
-        const addresses = found ?? [];
-        const allowed = addresses.find(({ address }) => isAllowed(ranges, address));
-        if (error !== null) callback(error, []);
-        else if (allowed === undefined) callback(new RpcError(`${hostname} is outside --peer-ranges`), []);
-        else if (options.all) callback(null, [allowed]);
-        else callback(null, allowed.address, allowed.family);
-      });
-    };
+    this.#lookup = lookupWithin(ranges);
   }
 
   /** Uses new TLS material for new connections. Requests in flight continue. */
@@ -57,6 +68,9 @@ export class HttpTransport implements Transport {
     if (isIP(host) !== 0 && !isAllowed(this.#ranges, host)) {
       throw new RpcError(`${host} is outside --peer-ranges`);
     }
+    const usesFallback = [this.#agent.freeSockets, this.#agent.sockets].some(
+      (pool) => fallbacksIn(pool, parsed).length > 0,
+    );
     const request = {
       host,
       port,
@@ -64,6 +78,7 @@ export class HttpTransport implements Transport {
       path: PEER_PATH,
       agent: this.#agent,
       lookup: this.#lookup,
+      autoSelectFamilyAttemptTimeout: usesFallback ? FAILED_ADDRESS_MS : Math.ceil(timeoutMs / 2),
       headers: { 'content-length': Buffer.byteLength(text) },
     };
     const sent = exchange(request, text, { timeoutMs, maxBytes: MAX_MESSAGE_BYTES });
@@ -72,12 +87,41 @@ export class HttpTransport implements Transport {
     });
     if (reply.status === 200) return reply.text;
     if (reply.status === 403 && reply.text.includes(UNKNOWN_KEY)) throw new KeyError();
+    if (reply.status === 421) throw new UnknownHostError(host);
     throw new RpcError(`it responds with status ${reply.status}`);
+  }
+
+  dropFallback(address: Address): void {
+    const parsed = parseAddress(address);
+    if (parsed === undefined) return;
+    for (const socket of fallbacksIn(this.#agent.freeSockets, parsed)) socket.destroy();
   }
 
   close(): void {
     this.#agent.destroy();
   }
+}
+
+/** Returns a function that resolves a name to its first address and its fallback, among the addresses in `ranges`. */
+function lookupWithin(ranges: BlockList | undefined): LookupFunction {
+  return (hostname, options, callback) => {
+    dns.lookup(hostname, { ...options, all: true }, (error, found) => {
+      if (error !== null) return callback(error, []);
+      const [first, ...others] = found.filter(({ address }) => isAllowed(ranges, address));
+      if (first === undefined) return callback(new RpcError(`${hostname} is outside --peer-ranges`), []);
+      const fallback = others.find(({ family }) => family !== first.family);
+      callback(null, fallback === undefined ? [first] : [first, fallback]);
+    });
+  };
+}
+
+/** Returns the open connections to a name's fallback in one of an agent's pools, whose keys begin with `host:port:`. */
+function fallbacksIn(pool: Agent['sockets'], { host, port }: HostAndPort): Socket[] {
+  const key = Object.keys(pool).find((each) => each.startsWith(`${host}:${port}:`));
+  // Node.js only lists the attempted addresses if a name has more than one.
+  return (pool[key ?? ''] ?? []).filter(
+    (socket) => socket.readyState === 'open' && socket.autoSelectFamilyAttemptedAddresses?.length === 2,
+  );
 }
 
 /**

@@ -86,3 +86,8 @@ test('refuses to send to an address that has a path after the port', async () =>
   await expect(send(`${peer.address}/admin?x=`)).rejects.toThrow('is not an address');
   expect(peer.asked).toEqual([]);
 });
+
+test('the error for status 421 names --allow-host', async () => {
+  const peer = await place(421, '');
+  await expect(send(peer.address)).rejects.toThrow(/status 421.*--allow-host/);
+});
