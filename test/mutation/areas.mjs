@@ -100,6 +100,7 @@ export const areas = [
         'backup.heavy',
         'segments.heavy',
         'failure.heavy',
+        'missing-directory.heavy',
         'crash',
       ].map((name) => `disk/${name}`),
     ].map((name) => `test/server/store/${name}.test.ts`),

@@ -3,7 +3,8 @@
  *
  * A snapshot is written to a temporary file in small slices, so that the server can handle requests in between. The
  * file is then renamed to `counters.json`, and only after that are old segments deleted. Until then the log still has
- * every change, so a failed snapshot is simply retried, and increments continue.
+ * every change, so a failed snapshot is simply retried, and increments continue. The exception is a missing data
+ * directory, which has taken the log with it. Each snapshot checks for that, and the store then refuses increments.
  */
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import { type Clock, type Timer, pause } from '../../../common/runtime/clock.ts';
@@ -15,7 +16,7 @@ import type { Files } from '../../../common/runtime/files.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import type { Snapshot } from './record.ts';
 import type { Committed } from './recovery.ts';
-import type { WriteAheadLog } from './write-ahead-log.ts';
+import { MissingDirectoryError, type WriteAheadLog } from './write-ahead-log.ts';
 import {
   SNAPSHOT_TEMPORARY,
   SNAPSHOT_FILE,
@@ -139,7 +140,7 @@ export class Snapshotter {
     this.#timer = undefined;
     const { log, onFailure } = this.#options;
     const earlier = log.failure;
-    this.#running = this.#write().then(
+    this.#running = this.#checkAndWrite().then(
       () => {
         this.#running = undefined;
         if (this.#hasWarned) this.#options.warn(`${SNAPSHOT_FILE} can be written again`);
@@ -155,8 +156,12 @@ export class Snapshotter {
         // Back off further, unless the log had already failed before this attempt. The snapshot itself may have filled
         // the disk and made the log fail, and in that case it must not be retried soon.
         if (error !== earlier) this.#failures++;
-        // The store reports a failure of the log itself, so only warn about other errors.
-        if (error !== log.failure) this.#warnOf(error);
+        // The store reports a failure of the log itself, but not a second failure before it has repaired the first.
+        if (error instanceof MissingDirectoryError) {
+          if (earlier !== undefined && error !== earlier) this.#options.warn(error.message);
+        } else if (error !== log.failure) {
+          this.#warnOf(error);
+        }
         if (!this.#closing) this.#startIn(Math.min(MAX_RETRY_MS, BASE_RETRY_MS * 2 ** this.#failures));
       },
     );
@@ -168,6 +173,18 @@ export class Snapshotter {
     this.#options.warn(
       `${SNAPSHOT_FILE} cannot be written (${asError(error).message}): trying again. No increments are lost, but the log grows until a snapshot succeeds`,
     );
+  }
+
+  /** Writes a snapshot. Rejects with a MissingDirectoryError if the directory is missing before it, or makes it fail. */
+  async #checkAndWrite(): Promise<void> {
+    const { log } = this.#options;
+    await log.checkDirectory();
+    try {
+      await this.#write();
+    } catch (error) {
+      await log.checkDirectory();
+      throw error;
+    }
   }
 
   /**

@@ -207,6 +207,15 @@ const SPARE_ROOM = Buffer.alloc(2 ** 20);
 /** The record that ends every segment except the newest. It lets recovery notice that the next segment is missing. */
 const CONTINUED = encodeFrame(encodeRecord({ isContinued: true }));
 
+/** The data directory has been deleted, moved or emptied, so the next start would not find what the log has stored. */
+export class MissingDirectoryError extends Error {
+  constructor() {
+    super(
+      'the data directory or its log file is missing: put it back, or else take a backup with GET /backup before you stop this server',
+    );
+  }
+}
+
 export class WriteAheadLog {
   readonly #files: Files;
   readonly #segmentBytes: number;
@@ -255,7 +264,7 @@ export class WriteAheadLog {
 
   /**
    * The error that every operation currently rejects with, or undefined if the log is writable. It is set before the
-   * first `renew` and after a failed append, and a successful `renew` clears it.
+   * first `renew`, after a failed append and by `checkDirectory`. A successful `renew` clears it.
    */
   get failure(): Error | undefined {
     return this.#failure;
@@ -272,10 +281,12 @@ export class WriteAheadLog {
   async renew(): Promise<void> {
     const files = this.#files;
     await this.#last;
-    if (this.#renewed !== undefined && !(await files.list()).includes(INCOMPLETE)) this.#log = this.#renewed;
-    this.#renewed = undefined;
     // Only a repair after a failed write has to verify the old file. At startup, recovery has just checked it.
     const isRepair = this.#file !== undefined;
+    // Write nothing into an empty directory that has replaced ours, because `restore` would then refuse it.
+    if (isRepair && (await this.#isMissing())) throw new MissingDirectoryError();
+    if (this.#renewed !== undefined && !(await files.list()).includes(INCOMPLETE)) this.#log = this.#renewed;
+    this.#renewed = undefined;
     if (isRepair) await (await writeIncomplete(files, () => [SPARE_ROOM])).close();
     for (const name of this.#log.unsynced) {
       await (await writeIncomplete(files, () => files.pieces(name))).close();
@@ -341,6 +352,35 @@ export class WriteAheadLog {
     });
   }
 
+  /**
+   * Makes the log fail, and rejects with a MissingDirectoryError, if the newest segment is not in the data directory.
+   * Appends cannot notice that, because an open file stays writable after it has been deleted or moved.
+   *
+   * The check waits for earlier operations, so it never closes the file during a write. It also runs if the log has
+   * already failed, because the operator must then learn that a restart would lose the counts.
+   */
+  checkDirectory(): Promise<void> {
+    return this.#afterEarlier(async () => {
+      if (!(await this.#isMissing())) return;
+      const earlier = this.#failure;
+      const failure = earlier instanceof MissingDirectoryError ? earlier : new MissingDirectoryError();
+      this.#failure = failure;
+      if (earlier === undefined) await this.#file?.close();
+      throw failure;
+    });
+  }
+
+  /** Whether the newest segment is known to be gone. An error such as EIO or EACCES does not show that. */
+  async #isMissing(): Promise<boolean> {
+    try {
+      return !(await this.#files.list()).includes(segmentName(this.newest));
+    } catch (error) {
+      return (
+        error instanceof Error && 'code' in error && (error.code === 'ENOENT' || error.code === 'ENOTDIR')
+      );
+    }
+  }
+
   close(): Promise<void> {
     return this.#inTurn(async () => this.#file?.close());
   }
@@ -384,10 +424,14 @@ export class WriteAheadLog {
 
   /** Runs `task` after all earlier operations have finished. Rejects without running it if the log has failed. */
   #inTurn<Result>(task: () => Promise<Result>): Promise<Result> {
-    const result = this.#last.then(() => {
+    return this.#afterEarlier(() => {
       if (this.#failure !== undefined) throw this.#failure;
       return task();
     });
+  }
+
+  #afterEarlier<Result>(task: () => Promise<Result>): Promise<Result> {
+    const result = this.#last.then(task);
     this.#last = result.catch(() => {});
     return result;
   }

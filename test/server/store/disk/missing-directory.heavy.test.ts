@@ -1,0 +1,154 @@
+/** Tests a store whose data directory disappears while it runs. */
+import { describe, expect, test } from 'vitest';
+import { pause } from '../../../../src/common/runtime/clock.ts';
+import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
+import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
+
+const ADVICE = /data directory .* missing.* put it back.* backup.* before you stop/;
+const REASSURANCE = 'No increments are lost';
+
+/** Files whose directory can be moved away. As on a real system, the files that are open can still be written. */
+class MovableFiles extends MemoryFiles {
+  /** The error code of every operation that needs the directory's path, or undefined while the directory is there. */
+  code: string | undefined;
+
+  #findDirectory(): void {
+    if (this.code !== undefined) throw new DiskError(this.code);
+  }
+
+  override async list() {
+    await this.before('list');
+    this.#findDirectory();
+    return super.list();
+  }
+
+  protected override perform(operation: string, effect: () => void) {
+    return super.perform(operation, () => {
+      if (!/^(?:append|sync) /.test(operation)) this.#findDirectory();
+      effect();
+    });
+  }
+}
+
+async function valueInBackup(sim: SimDiskStore) {
+  const restored = new MemoryFiles();
+  await sim.run(restoreBackup(sim.store.backup(), restored));
+  return (await SimDiskStore.begin(restored)).value('n');
+}
+
+/** Starts a store with three busy clients, and moves its directory away before the operation with the number `step`. */
+async function underLoad(minLogBytes: number, step: number) {
+  const files = new MovableFiles();
+  const sim = await SimDiskStore.begin(files, { minLogBytes });
+  const run = { sim, files, steps: 0, acknowledged: 0, isLoaded: true };
+  files.before = async () => {
+    await pause(sim.clock, 20);
+    if (run.steps++ === step) files.code = 'ENOENT';
+  };
+  const clients = [11, 23, 37].map(async (gapMs) => {
+    for (let call = 0; run.isLoaded; call++) {
+      const isCounted = typeof (await sim.add('n', 1, `${gapMs}/${call}`)) === 'number';
+      if (isCounted) run.acknowledged++;
+      await pause(sim.clock, isCounted ? gapMs : 500);
+    }
+  });
+  const endLoad = () => {
+    run.isLoaded = false;
+    return sim.run(Promise.all(clients));
+  };
+  return Object.assign(run, { endLoad });
+}
+
+test.each([
+  { does: 'keeps', minLogBytes: 2 ** 20 },
+  { does: 'truncates', minLogBytes: 500 },
+])(
+  'if the directory disappears at any step of a snapshot that $does the log, the store refuses increments, loses none, and resumes when it is back',
+  async ({ does, minLogBytes }) => {
+    const whole = await underLoad(minLogBytes, Infinity);
+    while (whole.sim.store.statistics.snapshots !== 2) await whole.sim.pass(20);
+    expect(whole.files.operations.includes('remove counters-000001.log')).toBe(does === 'truncates');
+    for (let step = 0; step <= whole.steps; step++) {
+      const run = await underLoad(minLogBytes, step);
+      const { sim, files } = run;
+      await sim.pass(15_000);
+      expect(await sim.run(sim.add('n')), `step ${step}`).toBe('read_only');
+      expect(sim.failures.map(String)).toEqual([expect.stringMatching(ADVICE)]);
+      expect(sim.warnings).toEqual([]);
+      const before = run.acknowledged;
+      expect([sim.value('n'), await valueInBackup(sim)]).toEqual([before, before]);
+
+      files.code = undefined;
+      await sim.pass(5000);
+      await run.endLoad();
+      expect(run.acknowledged).toBeGreaterThan(before);
+      expect(sim.warnings).toEqual(['the disk works again: increments are stored again']);
+      expect((await SimDiskStore.begin(files.crash(nothing))).value('n')).toBe(run.acknowledged);
+    }
+  },
+);
+
+describe('a store with one increment that no snapshot has yet', () => {
+  async function begin() {
+    const files = new MovableFiles();
+    const sim = await SimDiskStore.begin(files);
+    await sim.run(sim.add('n'));
+    return { sim, files };
+  }
+
+  test('refuses increments if its directory is replaced by an empty one, and leaves that empty for a restore', async () => {
+    const { sim, files } = await begin();
+    for (const name of files.names()) files.delete(name);
+    await sim.pass(60_000);
+    expect(await sim.run(sim.add('n'))).toBe('read_only');
+    expect(sim.failures.map(String)).toEqual([expect.stringMatching(ADVICE)]);
+    expect([files.names(), await valueInBackup(sim)]).toEqual([[], 1]);
+  });
+
+  test('refuses increments if its directory is replaced by a file', async () => {
+    const { sim, files } = await begin();
+    files.code = 'ENOTDIR';
+    await sim.pass(1000);
+    expect(await sim.run(sim.add('n'))).toBe('read_only');
+  });
+
+  test('does not resume on a copy that lacks an acknowledged increment', async () => {
+    const { sim, files } = await begin();
+    const copy = files.copy();
+    files.code = 'ENOENT';
+    expect(await sim.run(sim.add('n'))).toBe(2);
+    await sim.pass(1000);
+    for (const name of copy.names()) files.put(name, copy.bytes(name));
+    files.code = undefined;
+    await sim.pass(60_000);
+    expect([await sim.run(sim.add('n')), await valueInBackup(sim)]).toEqual(['read_only', 2]);
+  });
+
+  test('gives its advice once if the directory disappears while the disk is full', async () => {
+    const { sim, files } = await begin();
+    files.fail('append', new DiskError('ENOSPC'));
+    await sim.run(sim.add('n'));
+    files.code = 'ENOENT';
+    await sim.pass(60_000);
+    expect(sim.warnings).toEqual([expect.stringMatching(ADVICE)]);
+  });
+
+  test('reports a failure if only its last snapshot finds that the directory is missing', async () => {
+    const { sim, files } = await begin();
+    files.code = 'ENOENT';
+    await sim.run(sim.store.close());
+    expect([sim.store.failure?.code, sim.warnings]).toEqual(['read_only', []]);
+  });
+
+  test.each(['EACCES', 'EMFILE', 'EIO'])(
+    'keeps counting if its directory cannot be listed: %s',
+    async (code) => {
+      const { sim, files } = await begin();
+      files.code = code;
+      await sim.pass(60_000);
+      expect(await sim.run(sim.add('n'))).toBe(2);
+      expect(sim.warnings).toEqual([expect.stringContaining(REASSURANCE)]);
+    },
+  );
+});
