@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * fourteen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, 1.1.0, 1.1.1, 1.1.2, 1.1.3, 1.1.4, 1.1.5, 1.1.6, 1.1.7 and 1.1.8.
+ * fifteen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.9.
  */
 export const ORACLES = [
   'ee53c80',
@@ -41,6 +41,7 @@ export const ORACLES = [
   'f12e17a1',
   '130d4dac',
   'd2c36389',
+  '5fd9dbdd',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
