@@ -24,7 +24,7 @@ type Kind = MemberState | 'no address' | 'no valid response' | 'host name refuse
 
 type View = Pick<Membership, 'members' | 'hasKnown' | 'knownNodeIds' | 'isRemoved'>;
 
-/** How long an unreachable server must send pings before it is logged. Its address may only work soon after its start. */
+/** How long an unreachable server must send pings before it is logged. A new server's address may not work at once. */
 const ONE_WAY_MS = 8000;
 /** How many senders of pings are remembered. Beyond that, the oldest is forgotten, and can be logged again. */
 const MAX_SENDERS = 1000;
@@ -57,7 +57,11 @@ export class JoinWarnings {
       if (members.some(({ hasLedToPeer }) => hasLedToPeer)) this.#joined.add(entry);
       if (this.#joined.has(entry)) continue;
       if (addresses.length === 0) {
-        this.#warnOnce(entry, 'no address', 'no address was found for this name; check its spelling');
+        this.#warnOnce(
+          entry,
+          'no address',
+          'no address was found for this name; check its spelling and the resolver',
+        );
         continue;
       }
       // All servers may share one list, so a server's own address is only a problem if nothing else can lead to a peer.

@@ -30,8 +30,8 @@ describe('an entry of --peers', () => {
     [B, "it belongs to the cluster 'green'", { cluster: 'green' }],
     [B, "it has the same node id as this server, 'node-1'", { nodeId: 'node-1' }],
     [A, 'this address leads to this server itself', {}],
-    ['misspelt:7000', 'no address was found for this name; check its spelling', {}],
-    ['hangs:7000', 'no address was found for this name; check its spelling', {}],
+    ['misspelt:7000', 'no address was found for this name; check its spelling and the resolver', {}],
+    ['hangs:7000', 'no address was found for this name; check its spelling and the resolver', {}],
     ['service:7000', `at ${C}, connection refused`, {}],
   ])('such as %s is logged once, after about 15 s, with the reason: %s', async (entry, reason, setup) => {
     const { sim, names, list, a } = begin();
@@ -126,6 +126,32 @@ describe('an entry of --peers', () => {
     list(again, B);
     await sim.pass(LONG_MS);
     expect(again.warnings).toEqual([notPeer(B, 'connection refused')]);
+  });
+
+  test('is not logged if its first look-up takes 5 s to fail, and the second succeeds', async () => {
+    const { sim, names, list, a } = begin();
+    names.set(
+      'service',
+      new Promise((_, reject) => sim.clock.after(5000, () => reject(new Error('EAI_AGAIN')))),
+    );
+    list(a, 'service:7000');
+    names.set('service', ['10.0.0.1', '10.0.0.2']);
+    sim.start();
+    await sim.pass(LONG_MS);
+    expect([a.peers, a.warnings]).toEqual([[B], []]);
+  });
+
+  test('that has been removed is logged once after a restart, and not again when it stops', async () => {
+    const { sim, list, a } = begin();
+    const b = sim.start();
+    await sim.run(a.cluster.register(B));
+    await sim.run(a.cluster.remove(B));
+    const again = a.restart();
+    list(again, B);
+    await sim.pass(LONG_MS);
+    b.die();
+    await sim.pass(LONG_MS);
+    expect(again.warnings).toEqual([notPeer(B, 'it has been removed')]);
   });
 
   test('is not logged while the server stops', async () => {

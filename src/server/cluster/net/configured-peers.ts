@@ -51,6 +51,7 @@ export class ConfiguredPeers {
   }
 
   async #resolve(): Promise<void> {
+    const startMs = this.#clock.nowMs();
     await Promise.all(
       Array.from(this.#addresses, async ([peer, before]) => {
         const found = await addressesOf(peer);
@@ -61,7 +62,10 @@ export class ConfiguredPeers {
         for (const address of found) this.#cluster.addConfiguredPeer(address);
       }),
     );
-    if (!this.#isStopped) this.#lookupTimer = this.#clock.after(LOOKUP_MS, () => void this.#resolve());
+    // A slow first look-up must not delay the second until after the first check.
+    const spentMs = this.#lookupTimer === undefined ? this.#clock.nowMs() - startMs : 0;
+    if (!this.#isStopped)
+      this.#lookupTimer = this.#clock.after(Math.max(0, LOOKUP_MS - spentMs), () => void this.#resolve());
   }
 }
 
