@@ -49,7 +49,7 @@ import { GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
 import { recover, type Recovered } from './recovery.ts';
 import { SNAPSHOT_TEMPORARY } from './snapshot.ts';
 import { MIN_LOG_BYTES, Snapshotter } from './snapshotter.ts';
-import { WriteAheadLog } from './write-ahead-log.ts';
+import { MissingDirectoryError, WriteAheadLog } from './write-ahead-log.ts';
 
 interface DiskStoreOptions {
   readonly files: Files;
@@ -386,7 +386,8 @@ export class DiskStore implements Store {
     this.#isClosing = true;
     await this.#groupCommit.idle();
     const entries = this.#counters.size + this.#visitors.size + this.#idempotencyRecords.size;
-    const timeoutMs = DISK_TIMEOUT_MS + (this.failure === undefined ? entries / CLOSED_PER_MS : 0);
+    const mayWrite = this.failure === undefined || this.#log.failure instanceof MissingDirectoryError;
+    const timeoutMs = DISK_TIMEOUT_MS + (mayWrite ? entries / CLOSED_PER_MS : 0);
     await within(this.#options.clock, timeoutMs, this.#end(), () => {
       if (this.failure !== undefined) return;
       this.#stop(new Error(`no response for ${Math.round(timeoutMs / 1000)} s`), 'does not respond');

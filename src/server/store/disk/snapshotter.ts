@@ -116,11 +116,17 @@ export class Snapshotter {
     this.#timer = this.#options.clock.after(delayMs, () => this.#start());
   }
 
-  /** Writes a last snapshot if anything has changed. Resolves when all writes have ended. */
+  /**
+   * Writes a last snapshot if anything has changed. Resolves when all writes have ended.
+   *
+   * This is tried even if the data directory has been found missing. The last snapshot starts a new segment and needs no
+   * earlier file, so it saves all counts if a deployment script has created the directory again.
+   */
   async close(): Promise<void> {
     this.#closing = true;
     this.#timer?.cancel();
     await this.#running;
+    this.#options.log.ignoreMissingDirectory();
     if (this.#behind || this.#hasLogged) this.#start();
     await this.#running;
   }
@@ -156,7 +162,8 @@ export class Snapshotter {
         // Back off further, unless the log had already failed before this attempt. The snapshot itself may have filled
         // the disk and made the log fail, and in that case it must not be retried soon.
         if (error !== earlier) this.#failures++;
-        // The store reports a failure of the log itself, but not a second failure before it has repaired the first.
+        // The store reports a failure of the log itself, but only the first one. So if the directory disappears while the
+        // disk is already failing, the advice has to be logged here.
         if (error instanceof MissingDirectoryError) {
           if (earlier !== undefined && error !== earlier) this.#options.warn(error.message);
         } else if (error !== log.failure) {
@@ -175,16 +182,17 @@ export class Snapshotter {
     );
   }
 
-  /** Writes a snapshot. Rejects with a MissingDirectoryError if the directory is missing before it, or makes it fail. */
+  /** Writes a snapshot. Rejects with a MissingDirectoryError if the directory is missing before or after it. */
   async #checkAndWrite(): Promise<void> {
     const { log } = this.#options;
-    await log.checkDirectory();
+    if (!this.#closing) await log.checkDirectory();
     try {
       await this.#write();
     } catch (error) {
-      await log.checkDirectory();
+      if (error !== log.failure) await log.checkDirectory();
       throw error;
     }
+    await log.checkDirectory();
   }
 
   /**

@@ -209,10 +209,14 @@ const CONTINUED = encodeFrame(encodeRecord({ isContinued: true }));
 
 /** The data directory has been deleted, moved or emptied, so the next start would not find what the log has stored. */
 export class MissingDirectoryError extends Error {
-  constructor() {
+  /** The failure that the log already had, if any. */
+  readonly earlier: Error | undefined;
+
+  constructor(earlier?: Error) {
     super(
-      'the data directory or its log file is missing: put it back, or else take a backup with GET /backup before you stop this server',
+      'the data directory or its log file is missing: put it back, or if the server does not resume, take a backup with GET /backup before you stop it',
     );
+    this.earlier = earlier;
   }
 }
 
@@ -297,6 +301,11 @@ export class WriteAheadLog {
       yield* restOf(files, newest, isRepair);
       for (const record of missing) yield encodeFrame(encodeRecord(record));
     });
+    if (this.#failure instanceof MissingDirectoryError) {
+      // The old file is still open, and is about to be replaced. `ignoreMissingDirectory` must not return to it.
+      this.#failure = new Error('the log is not open');
+      await this.#file?.close().catch(() => {});
+    }
     this.#renewed = { ...this.#log, newest: written.segment, missing: [], unsynced: [] };
     await renameIntoPlace(files, written);
     this.#log = this.#renewed;
@@ -345,7 +354,9 @@ export class WriteAheadLog {
   removeBefore(number: number): Promise<void> {
     return this.#inTurn(async () => {
       while (this.oldest < Math.min(number, this.newest)) {
-        await this.#files.remove(segmentName(this.oldest));
+        // The segment is already gone if the directory has been emptied.
+        const name = segmentName(this.oldest);
+        if ((await this.#files.list()).includes(name)) await this.#files.remove(name);
         this.#log = { ...this.#log, older: this.#log.older.slice(1) };
         await this.#files.syncDirectory();
       }
@@ -356,18 +367,21 @@ export class WriteAheadLog {
    * Makes the log fail, and rejects with a MissingDirectoryError, if the newest segment is not in the data directory.
    * Appends cannot notice that, because an open file stays writable after it has been deleted or moved.
    *
-   * The check waits for earlier operations, so it never closes the file during a write. It also runs if the log has
+   * The check waits for earlier operations, so it never fails the log during a write. It also runs if the log has
    * already failed, because the operator must then learn that a restart would lose the counts.
    */
   checkDirectory(): Promise<void> {
     return this.#afterEarlier(async () => {
       if (!(await this.#isMissing())) return;
-      const earlier = this.#failure;
-      const failure = earlier instanceof MissingDirectoryError ? earlier : new MissingDirectoryError();
-      this.#failure = failure;
-      if (earlier === undefined) await this.#file?.close();
-      throw failure;
+      if (!(this.#failure instanceof MissingDirectoryError))
+        this.#failure = new MissingDirectoryError(this.#failure);
+      throw this.#failure;
     });
+  }
+
+  /** Undoes the failure that `checkDirectory` has caused. A log that has also had a failed write stays unwritable. */
+  ignoreMissingDirectory(): void {
+    if (this.#failure instanceof MissingDirectoryError) this.#failure = this.#failure.earlier;
   }
 
   /** Whether the newest segment is known to be gone. An error such as EIO or EACCES does not show that. */

@@ -125,6 +125,62 @@ describe('a store with one increment that no snapshot has yet', () => {
     expect([await sim.run(sim.add('n')), await valueInBackup(sim)]).toEqual(['read_only', 2]);
   });
 
+  describe.each([
+    { when: 'before', missingMs: 0 },
+    { when: 'after', missingMs: 10_000 },
+  ])('that is closed $when it has noticed the loss', ({ missingMs }) => {
+    test.each(['the original', 'an empty directory', 'an older copy', 'a directory without logs'])(
+      'saves all counts and idempotency keys if it finds %s',
+      async (found) => {
+        const { sim, files } = await begin();
+        await sim.pass(1000);
+        const copy = files.copy();
+        files.code = 'ENOENT';
+        await sim.run(sim.add('n', 1, 'a key'));
+        await sim.pass(missingMs);
+        if (found !== 'the original')
+          for (const name of files.names())
+            if (found !== 'a directory without logs' || name.endsWith('.log')) files.delete(name);
+        if (found === 'an older copy') for (const name of copy.names()) files.put(name, copy.bytes(name));
+        files.code = undefined;
+        await sim.run(sim.store.close());
+        const next = await SimDiskStore.begin(files.crash(nothing));
+        expect([next.value('n'), await next.run(next.add('n', 1, 'a key')), sim.warnings]).toEqual([
+          2,
+          2,
+          [],
+        ]);
+      },
+    );
+  });
+
+  test.each(['append', 'syncDirectory'])(
+    'does not write to its old log file at the end if %s has failed besides the loss of the directory',
+    async (operation) => {
+      const { sim, files } = await begin();
+      files.code = 'ENOENT';
+      files.fail(operation, new DiskError('EIO'));
+      await sim.run(sim.add('n'));
+      await sim.pass(1000);
+      files.code = undefined;
+      // The repair syncs the directory after it has replaced the log file.
+      if (operation === 'syncDirectory') await sim.pass(2000);
+      files.operations.length = 0;
+      await sim.run(sim.store.close());
+      expect(files.operations).toEqual([]);
+    },
+  );
+
+  test('refuses increments if its directory is emptied during a snapshot that succeeds', async () => {
+    const { sim, files } = await begin();
+    const release = files.hold('sync counters.json.tmp');
+    await sim.pass(1000);
+    for (const name of files.names()) files.delete(name);
+    release();
+    await sim.pass(1);
+    expect(await sim.run(sim.add('n'))).toBe('read_only');
+  });
+
   test('gives its advice once if the directory disappears while the disk is full', async () => {
     const { sim, files } = await begin();
     files.fail('append', new DiskError('ENOSPC'));
