@@ -146,7 +146,7 @@ export class Snapshotter {
     this.#timer = undefined;
     const { log, onFailure } = this.#options;
     const earlier = log.failure;
-    this.#running = this.#checkAndWrite().then(
+    this.#running = this.#writeAndCheck().then(
       () => {
         this.#running = undefined;
         if (this.#hasWarned) this.#options.warn(`${SNAPSHOT_FILE} can be written again`);
@@ -182,10 +182,13 @@ export class Snapshotter {
     );
   }
 
-  /** Writes a snapshot. Rejects with a MissingDirectoryError if the directory is missing before or after it. */
-  async #checkAndWrite(): Promise<void> {
+  /**
+   * Writes a snapshot, and rejects with a MissingDirectoryError if the directory or its log is missing. While the log is
+   * writable, the check comes last, so that an emptied directory still gets the counts in case the server is killed.
+   */
+  async #writeAndCheck(): Promise<void> {
     const { log } = this.#options;
-    if (!this.#closing) await log.checkDirectory();
+    if (log.failure !== undefined) await log.checkDirectory();
     try {
       await this.#write();
     } catch (error) {

@@ -268,7 +268,8 @@ export class WriteAheadLog {
 
   /**
    * The error that every operation currently rejects with, or undefined if the log is writable. It is set before the
-   * first `renew`, after a failed append and by `checkDirectory`. A successful `renew` clears it.
+   * first `renew`, after a failed append and by `checkDirectory`. A successful `renew` clears it, and
+   * `ignoreMissingDirectory` can do so too.
    */
   get failure(): Error | undefined {
     return this.#failure;
@@ -287,7 +288,7 @@ export class WriteAheadLog {
     await this.#last;
     // Only a repair after a failed write has to verify the old file. At startup, recovery has just checked it.
     const isRepair = this.#file !== undefined;
-    // Write nothing into an empty directory that has replaced ours, because `restore` would then refuse it.
+    // A repair cannot succeed without the old file, so leave no temporary files in a directory that has replaced ours.
     if (isRepair && (await this.#isMissing())) throw new MissingDirectoryError();
     if (this.#renewed !== undefined && !(await files.list()).includes(INCOMPLETE)) this.#log = this.#renewed;
     this.#renewed = undefined;

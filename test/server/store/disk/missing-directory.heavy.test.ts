@@ -97,13 +97,14 @@ describe('a store with one increment that no snapshot has yet', () => {
     return { sim, files };
   }
 
-  test('refuses increments if its directory is replaced by an empty one, and leaves that empty for a restore', async () => {
+  test('refuses increments if its directory is replaced by an empty one, and leaves only a snapshot of its counts there', async () => {
     const { sim, files } = await begin();
     for (const name of files.names()) files.delete(name);
     await sim.pass(60_000);
     expect(await sim.run(sim.add('n'))).toBe('read_only');
     expect(sim.failures.map(String)).toEqual([expect.stringMatching(ADVICE)]);
-    expect([files.names(), await valueInBackup(sim)]).toEqual([[], 1]);
+    expect([files.names(), await valueInBackup(sim)]).toEqual([['counters.json'], 1]);
+    expect(JSON.parse(files.bytes('counters.json').toString())).toEqual({ n: { 'node-1': 1 } });
   });
 
   test('refuses increments if its directory is replaced by a file', async () => {
@@ -186,6 +187,15 @@ describe('a store with one increment that no snapshot has yet', () => {
     files.fail('append', new DiskError('ENOSPC'));
     await sim.run(sim.add('n'));
     files.code = 'ENOENT';
+    await sim.pass(60_000);
+    expect(sim.warnings).toEqual([expect.stringMatching(ADVICE)]);
+  });
+
+  test('gives its advice once if its log is deleted to make room on a full disk', async () => {
+    const { sim, files } = await begin();
+    files.fail('append', new DiskError('ENOSPC'));
+    await sim.run(sim.add('n'));
+    files.delete('counters-000001.log');
     await sim.pass(60_000);
     expect(sim.warnings).toEqual([expect.stringMatching(ADVICE)]);
   });
