@@ -218,3 +218,16 @@ describe('a store with one increment that no snapshot has yet', () => {
     },
   );
 });
+
+test('a large store gets more than 5 s to save its counts into an emptied directory when it is closed', async () => {
+  const files = new MemoryFiles();
+  const sim = await SimDiskStore.begin(files);
+  await sim.run(sim.addAll(Array.from({ length: 1000 }, (_, index) => ({ key: `n${index}`, amount: 1 }))));
+  for (const name of files.names()) files.delete(name);
+  await sim.pass(1000);
+  expect(sim.store.failure?.code).toBe('read_only');
+  // A thousand counters extend the timeout by 20 ms.
+  sim.clock.after(5010, files.hold('sync counters.json.tmp'));
+  await sim.run(sim.store.close());
+  expect((await SimDiskStore.begin(files.crash(nothing))).store.counters.size).toBe(1000);
+});
