@@ -8,7 +8,7 @@ import type { Files } from '../common/runtime/files.ts';
 import { hasNeverHadPeers } from './cluster/cluster-file.ts';
 import type { Counters } from './store/counters.ts';
 import { replayLog, replaySnapshot } from './store/disk/replay.ts';
-import { segmentName } from './store/disk/write-ahead-log.ts';
+import { segmentName } from './store/disk/segment.ts';
 import { decideReplicaId } from './store/new-replica-id.ts';
 
 export interface Directory {

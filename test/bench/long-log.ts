@@ -8,7 +8,7 @@
 import { closeSync, fstatSync, openSync, readdirSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { encodeFrame } from '../../src/server/store/disk/frame.ts';
-import { segmentName } from '../../src/server/store/disk/write-ahead-log.ts';
+import { segmentName } from '../../src/server/store/disk/segment.ts';
 import { finish, temporaryDirectory } from '../support/process/program.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { megabytes } from './counters.ts';

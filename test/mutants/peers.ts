@@ -20,7 +20,7 @@ import type { Counter, Counters } from '../../src/server/store/counters.ts';
 import type { DiskStore } from '../../src/server/store/disk/disk-store.ts';
 import { encodeFrame, scanFrames } from '../../src/server/store/disk/frame.ts';
 import { decodeRecord, encodeRecord, type LogRecord } from '../../src/server/store/disk/record.ts';
-import { segmentNumber } from '../../src/server/store/disk/write-ahead-log.ts';
+import { segmentNumber } from '../../src/server/store/disk/segment.ts';
 import {
   type CreatePeer,
   openPeer,

@@ -65,6 +65,7 @@ export const areas = [
   {
     sources: [
       'write-ahead-log',
+      'segment',
       'disk-store',
       'snapshotter',
       'snapshot',

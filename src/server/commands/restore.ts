@@ -14,7 +14,7 @@ import { systemRandom } from '../../common/runtime/system.ts';
 import { RestoreError, restoreBackup } from '../store/disk/backup.ts';
 import { lockDirectory } from '../store/disk/lock.ts';
 import { openDirectory } from '../store/disk/system-files.ts';
-import { segmentName } from '../store/disk/write-ahead-log.ts';
+import { segmentName } from '../store/disk/segment.ts';
 import { UsageError } from '../../common/cli/arguments.ts';
 import { dataDirWarning } from '../../common/cli/data-dir.ts';
 

@@ -19,7 +19,7 @@ import type { IdempotencyRecord, IdempotencyRecords } from '../idempotency.ts';
 import type { Visitors } from '../visitors.ts';
 import { CorruptFile, encodeFrame, scanFrames } from './frame.ts';
 import { decodeRecord, encodeRecord, FORMAT, type LogRecord } from './record.ts';
-import { segmentName } from './write-ahead-log.ts';
+import { segmentName } from './segment.ts';
 
 interface Original {
   readonly identity: Identity;

@@ -14,9 +14,10 @@ import { carriedOverAs } from '../../../common/crdt/carried-over.ts';
 import { nodesOf } from '../../../common/crdt/counter-state.ts';
 import { type Identity, firstIdentity, noteOutgrown, replicaIdOf } from '../../../common/crdt/replica-id.ts';
 import type { Files } from '../../../common/runtime/files.ts';
-import { emptyLog, type Log, segmentName } from './write-ahead-log.ts';
+import { emptyLog, type Log } from './write-ahead-log.ts';
 import type { LogRecord, StoredIdentity } from './record.ts';
 import { replayLog, replaySnapshot } from './replay.ts';
+import { segmentName } from './segment.ts';
 import { SNAPSHOT_FILE } from './snapshot.ts';
 
 /** The in-memory copy of the state that has been committed to the disk. */

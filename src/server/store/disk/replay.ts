@@ -14,14 +14,8 @@ import { fromEarlier, HOUR_MS, latestVisitMs, type VisitorLimits, Visitors } fro
 import { ADVICE, CorruptFile, scanFrames } from './frame.ts';
 import { decodeRecord, FORMAT, type LogRecord, type Snapshot, type StoredIdentity } from './record.ts';
 import { bytesOf, readSnapshot, SNAPSHOT_FILE } from './snapshot.ts';
-import {
-  contentWith,
-  emptyContent,
-  latestSnapshots,
-  type Segment,
-  segmentName,
-  segmentNumber,
-} from './write-ahead-log.ts';
+import { contentWith, emptyContent, type Segment, segmentName, segmentNumber } from './segment.ts';
+import { latestSnapshots } from './write-ahead-log.ts';
 
 /** The state that was rebuilt by reading the write-ahead log. */
 export interface Replayed {

@@ -33,37 +33,12 @@
  * because it cannot know whether the last write of the previous process failed.
  */
 import assert from 'node:assert';
-import { crc32 } from 'node:zlib';
 import { type Identity, noteOutgrown } from '../../../common/crdt/replica-id.ts';
 import { asError } from '../../../common/runtime/error.ts';
 import { type AppendFile, type Files, orClose } from '../../../common/runtime/files.ts';
 import { encodeFrame } from './frame.ts';
-import {
-  type Content,
-  encodeRecord,
-  FORMAT,
-  type LogRecord,
-  type SegmentHead,
-  type Snapshot,
-} from './record.ts';
-
-/** Returns the file name of the log segment with this number, for example `counters-000001.log`. */
-export const segmentName = (number: number): string => `counters-${String(number).padStart(6, '0')}.log`;
-
-/** Returns the number in a segment's file name, or undefined if the name is not that of a segment. */
-export function segmentNumber(name: string): number | undefined {
-  const number = Number(/^counters-(\d{6,})\.log$/.exec(name)?.[1] ?? 0);
-  return number > 0 && segmentName(number) === name ? number : undefined;
-}
-
-/** Describes one file of the log. */
-export interface Segment {
-  readonly head: SegmentHead;
-  /** The length in bytes of the segment's first frame, which holds `head`. It is 0 if the file does not exist yet. */
-  readonly headBytes: number;
-  /** The length and checksum of the head and of all records that were successfully appended to the segment. */
-  readonly content: Content;
-}
+import { encodeRecord, FORMAT, type LogRecord, type SegmentHead, type Snapshot } from './record.ts';
+import { contentWith, emptyContent, type Segment, segmentName } from './segment.ts';
 
 /** What the server knows about the log on disk. Recovery builds this, and `WriteAheadLog` keeps it up to date. */
 export interface Log {
@@ -85,13 +60,6 @@ export interface Log {
    */
   readonly unsynced: readonly string[];
 }
-
-export const emptyContent: Content = { bytes: 0, crc32: 0 };
-
-export const contentWith = (content: Content, bytes: Buffer): Content => ({
-  bytes: content.bytes + bytes.length,
-  crc32: crc32(bytes, content.crc32),
-});
 
 /** Returns the state of the log in an empty data directory, before the first segment has been written. */
 export const emptyLog = (identity: Identity): Log => ({
