@@ -1,9 +1,9 @@
 /**
  * Measures how long a backup of a million counters takes, and how much it delays the increments of a normal client:
- * `npm run bench -- backup`.
+ * `npm run bench -- backup`. It also measures a stop that has to rescue those counters from a replaced directory.
  */
 import { spawnSync } from 'node:child_process';
-import { openSync, statSync } from 'node:fs';
+import { openSync, renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { finish, run, temporaryDirectory } from '../support/process/program.ts';
 import { startServer } from '../support/process/server-process.ts';
@@ -40,10 +40,18 @@ async function main(): Promise<void> {
   }
   print('  of bytes', round(statSync(file).size));
   print('most memory', `${round(megabytes(server, 'VmHWM'))} MB`);
-  await server.kill('SIGKILL');
+  const other = await startServer();
+  await other.kill('SIGTERM');
+  renameSync(server.dataDir, join(directory, 'original'));
+  renameSync(other.dataDir, server.dataDir);
+  const stopMs = performance.now();
+  await server.kill('SIGTERM');
+  print('a stop with a rescue takes', `${((performance.now() - stopMs) / 1000).toFixed(1)} s`);
+  const rescued = server.files().find((name) => name.startsWith('rescued-'));
+  if (rescued === undefined) throw new Error(`nothing was rescued: ${server.stderr}`);
   const startMs = performance.now();
   const { status } = spawnSync('bin/g-counter-server', ['restore', join(directory, 'restored')], {
-    stdio: [openSync(file, 'r'), 'ignore', 'inherit'],
+    stdio: [openSync(join(server.dataDir, rescued), 'r'), 'inherit', 'inherit'],
   });
   print(`restore takes (status ${status})`, `${((performance.now() - startMs) / 1000).toFixed(1)} s`);
 }

@@ -66,6 +66,8 @@ export const areas = [
     sources: [
       'write-ahead-log',
       'segment',
+      'directory-check',
+      'rescue',
       'disk-store',
       'snapshotter',
       'snapshot',
@@ -102,6 +104,7 @@ export const areas = [
         'segments.heavy',
         'failure.heavy',
         'missing-directory.heavy',
+        'replaced-directory.heavy',
         'crash',
       ].map((name) => `disk/${name}`),
     ].map((name) => `test/server/store/${name}.test.ts`),

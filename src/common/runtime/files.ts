@@ -11,8 +11,8 @@ export interface Files {
   list(): Promise<string[]>;
   /** Resolves with the content of a file of at most 2 GiB. Rejects if it does not exist. */
   read(name: string): Promise<Buffer>;
-  /** The content of a file of any length, in pieces of at most a megabyte. Rejects if it does not exist. */
-  pieces(name: string): AsyncIterable<Buffer>;
+  /** The content of a file of any length, in pieces of at most `maxBytes`, or a megabyte. Rejects if it does not exist. */
+  pieces(name: string, maxBytes?: number): AsyncIterable<Buffer>;
   /** Opens a file at its end, creating it if it does not exist. */
   open(name: string): Promise<AppendFile>;
   /** Renames a file, replacing any file of that name. */

@@ -19,8 +19,10 @@ import { ConfiguredPeers } from '../cluster/net/configured-peers.ts';
 import { Datagrams } from '../cluster/net/datagrams.ts';
 import { HttpTransport } from '../cluster/net/http-transport.ts';
 import { Life } from '../life.ts';
+import { DirectoryError } from '../store/disk/directory-check.ts';
 import { DiskStore } from '../store/disk/disk-store.ts';
 import { lockDirectory } from '../store/disk/lock.ts';
+import { checkNoRescuedCounts } from '../store/disk/rescue.ts';
 import { openDirectory } from '../store/disk/system-files.ts';
 import type { StoreLimits } from '../store/store.ts';
 import { watchForPauses } from '../store/pauses.ts';
@@ -41,16 +43,20 @@ export async function startDiskEngine(
   };
   const system = { clock: systemClock, random: systemRandom };
   const files = await openDirectory(dataDir).catch(explain);
+  // This comes before the lock, because taking the lock changes the directory.
+  await checkNoRescuedCounts(files, dataDir).catch(explain);
   const lock = await lockDirectory(dataDir, bootId).catch(explain);
   const store = await DiskStore.open({
     ...system,
     pauses: watchForPauses(backgroundClock, idleMs),
     files,
+    path: dataDir,
     nodeId,
     limits,
     afterThisTurn,
     warn,
-    onFailure: (cause, why) => error(`${why} (${asError(cause).message})`),
+    onFailure: (cause, why) =>
+      error(`${why} (${cause instanceof DirectoryError ? cause.evidence : asError(cause).message})`),
     onCommit: (increments, durationMs) => metrics.commit(increments, durationMs),
   }).catch(explain);
   const transport = new HttpTransport(settings.peerRanges, tls);

@@ -69,7 +69,10 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
       { connection: 'close' },
     ],
     overflow: [409, 'a value would pass 2^53 − 1'],
-    read_only: [503, 'the disk has failed or hangs, or the data directory is missing; reads still work'],
+    read_only: [
+      503,
+      'the disk has failed or hangs, or the data directory is missing or replaced; reads still work',
+    ],
     removed: [503, 'the server is not in its cluster any more; send the request to another server'],
     starting: [
       503,

@@ -17,6 +17,8 @@ export interface SimDiskStoreOptions {
   readonly minLogBytes?: number;
   /** Whether the store notices `pause`. It is off by default, because its timer makes days of virtual time slow. */
   readonly watchesForPauses?: boolean;
+  /** Whether the test replaces the directory. Every other test fails if the store reports a replaced directory. */
+  readonly mayBeReplaced?: boolean;
 }
 
 export const WINDOW_MS = 60_000;
@@ -38,6 +40,8 @@ export class SimDiskStore {
   readonly warnings: string[] = [];
   /** The errors that the store has reported through `onFailure`. */
   readonly failures: unknown[] = [];
+  /** The explanations that came with `failures`. */
+  readonly explanations: string[] = [];
   /** The number of increments in each committed batch. */
   readonly batches: number[] = [];
   readonly #lifetime: ProcessClock;
@@ -53,12 +57,28 @@ export class SimDiskStore {
   /** Opens a store. The caller must advance the clock until the promise settles. */
   static async open(
     files: MemoryFiles,
-    { clock = new VirtualClock(), nodeId, limits, minLogBytes, watchesForPauses }: SimDiskStoreOptions,
+    {
+      clock = new VirtualClock(),
+      nodeId,
+      limits,
+      minLogBytes,
+      watchesForPauses,
+      mayBeReplaced,
+    }: SimDiskStoreOptions,
   ): Promise<SimDiskStore> {
     const sim = new SimDiskStore(files, clock);
     const own = sim.#gate.behind(sim.#lifetime);
+    const record = (lines: string[], text: string): void => {
+      lines.push(text);
+      if (mayBeReplaced === true || !text.includes('replaced')) return;
+      // An uncaught error fails the run, whereas the store might catch an error from its callback.
+      queueMicrotask(() => {
+        throw new Error(`the store takes its own directory for a replaced one: ${text}`);
+      });
+    };
     sim.#store = await DiskStore.open({
       files,
+      path: 'data',
       nodeId,
       limits: { ...generous, ...limits },
       ...(minLogBytes === undefined ? {} : { minLogBytes }),
@@ -66,8 +86,11 @@ export class SimDiskStore {
       random: streams(1)(`store ${++runs}`),
       pauses: watchesForPauses ? watchForPauses(own, () => own.nowMs()) : ignorePauses(own),
       afterThisTurn: (task) => void own.after(0, task),
-      warn: (text) => sim.warnings.push(text),
-      onFailure: (error) => sim.failures.push(error),
+      warn: (text) => record(sim.warnings, text),
+      onFailure: (error, why) => {
+        sim.failures.push(error);
+        record(sim.explanations, why);
+      },
       onCommit: (increments) => sim.batches.push(increments),
     });
     return sim;

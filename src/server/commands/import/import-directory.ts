@@ -21,6 +21,7 @@ import {
 import { type Directory, readDirectory } from '../../data-directory.ts';
 import { DiskStore } from '../../store/disk/disk-store.ts';
 import { lockDirectory } from '../../store/disk/lock.ts';
+import { checkNoRescuedCounts } from '../../store/disk/rescue.ts';
 import { openDirectory } from '../../store/disk/system-files.ts';
 import type { Total } from '../../store/etcd/entry.ts';
 import { asApiError } from '../../store/etcd/errors.ts';
@@ -45,6 +46,7 @@ export async function importDirectory(from: string, options: EtcdCliOptions): Pr
   let etcd: ConnectedEtcd | undefined;
   try {
     const files = await openDirectory(from);
+    await checkNoRescuedCounts(files, from).catch(explain);
     const found = await readDirectory(files, pause).catch(explain);
     if (found === undefined)
       throw new Error(`${from} is not a data directory: it has no data files of a server. Check --from`);

@@ -9,7 +9,9 @@ import type { Clock } from '../../../common/runtime/clock.ts';
 import type { Files } from '../../../common/runtime/files.ts';
 import { type Log, silent } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
+import { DirectoryError } from '../../store/disk/directory-check.ts';
 import { DiskStore } from '../../store/disk/disk-store.ts';
+import { checkNoRescuedCounts } from '../../store/disk/rescue.ts';
 import { ignorePauses } from '../../store/pauses.ts';
 
 /** Everything that a simulated server gets from its environment: its names, files, clock, randomness and network. */
@@ -54,6 +56,7 @@ export const nodeAtAddress = (address: Address): string => address.slice(0, -':1
 
 /** Starts the unmodified server, as opposed to the deliberately buggy variants that tests use. */
 export const shippedPeer: CreatePeer = async (ports) => {
+  await checkNoRescuedCounts(ports.files, ports.nodeId);
   const store = await openStore(ports);
   return openPeer(ports, store, new DiskReplica(store, silent));
 };
@@ -70,7 +73,12 @@ export const openStore = ({ files, nodeId, clock, random, onFailure }: PeerPorts
     pauses: ignorePauses(clock),
     afterThisTurn: (task) => void clock.after(0, task),
     warn: silent,
-    onFailure,
+    onFailure: (error) => {
+      // No simulation takes the directory of a running server away, so this is a bug even if the disk is faulty.
+      if (error instanceof DirectoryError)
+        throw new Error(`${nodeId} wrongly reports that ${error.evidence}`);
+      onFailure(error);
+    },
     onCommit: () => {},
   });
 

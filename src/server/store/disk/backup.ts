@@ -46,9 +46,9 @@ const NO_FILE = 'a backup';
 
 /**
  * Yields a backup in pieces. It shows the state at the moment when the first piece is requested, even if counters
- * change while the rest is read.
+ * change while the rest is read. If `clock` is given, the backup pauses after each piece.
  */
-export async function* backupOf(original: Original, clock: Clock): AsyncGenerator<Buffer, void, void> {
+export async function* backupOf(original: Original, clock?: Clock): AsyncGenerator<Buffer, void, void> {
   let bytes = 0;
   let checksum = 0;
   let held: Buffer[] = [];
@@ -63,7 +63,7 @@ export async function* backupOf(original: Original, clock: Clock): AsyncGenerato
     yield Buffer.concat(held);
     held = [];
     heldBytes = 0;
-    await pause(clock, PAUSE_MS);
+    if (clock !== undefined) await pause(clock, PAUSE_MS);
   }
   held.push(encodeFrame(JSON.stringify({ backup: { format: FORMAT, bytes, crc32: checksum } })));
   yield Buffer.concat(held);

@@ -45,14 +45,18 @@ import type {
 } from '../store.ts';
 import type { Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
+import { DirectoryError } from './directory-check.ts';
 import { GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
 import { recover, type Recovered } from './recovery.ts';
+import { Rescue } from './rescue.ts';
 import { SNAPSHOT_TEMPORARY } from './snapshot.ts';
 import { MIN_LOG_BYTES, Snapshotter } from './snapshotter.ts';
-import { MissingDirectoryError, WriteAheadLog } from './write-ahead-log.ts';
+import { WriteAheadLog } from './write-ahead-log.ts';
 
 interface DiskStoreOptions {
   readonly files: Files;
+  /** The path of the data directory, for the log. Simulated files have none. */
+  readonly path?: string;
   /**
    * The value of `--node-id`. An existing directory must have this node id, and a new one gets it. If it is undefined,
    * any existing directory is accepted, and a new one gets `node-1`.
@@ -70,7 +74,10 @@ interface DiskStoreOptions {
   readonly afterThisTurn: (task: () => void) => void;
   /** Logs an event that is unusual but not an error. */
   readonly warn: Log;
-  /** Called when the store becomes read-only. `error` is the cause, and `why` is an explanation for the operator. */
+  /**
+   * Called when the store becomes read-only, and when it cannot save its counts at a stop. `error` is the cause, and
+   * `why` is an explanation for the operator.
+   */
   readonly onFailure: (error: unknown, why: string) => void;
   /** Called after each commit, with its number of increments and its duration. */
   readonly onCommit: (increments: number, durationMs: number) => void;
@@ -80,7 +87,7 @@ interface DiskStoreOptions {
 const RETRY_MS = 2000;
 /**
  * A low estimate of how many counters, visitors and idempotency records a disk writes per millisecond. `close` uses it
- * to extend its timeout for the final snapshot.
+ * to extend its timeout for the final snapshot or the rescue.
  */
 const CLOSED_PER_MS = 50;
 
@@ -101,6 +108,7 @@ export class DiskStore implements Store {
   readonly #logAheadMs: number;
   readonly #log: WriteAheadLog;
   readonly #snapshotter: Snapshotter;
+  readonly #rescue: Rescue;
   readonly #groupCommit: GroupCommit;
   readonly #view: StoreView & OwnerView;
   #identity: Identity;
@@ -115,6 +123,8 @@ export class DiskStore implements Store {
    */
   #retry: Timer | undefined;
   #repair: Promise<void> | undefined;
+  /** Set while the store refuses increments because its directory is missing or replaced. */
+  #directoryError: DirectoryError | undefined;
   #isClosing = false;
 
   /**
@@ -145,7 +155,7 @@ export class DiskStore implements Store {
     found: Recovered,
     log: WriteAheadLog,
   ) {
-    const { files, limits, clock, afterThisTurn, minLogBytes, warn, onCommit } = options;
+    const { files, path = '.', limits, clock, random, afterThisTurn, minLogBytes, warn, onCommit } = options;
     const { windowMs, onceWindowMs = Infinity } = limits;
     this.#options = options;
     this.memory = { scope: 'server', windowMs, onceWindowMs };
@@ -161,6 +171,7 @@ export class DiskStore implements Store {
     this.#log = log;
     const { counters, idempotencyRecords, visitors } = found;
     const shared = { counters, idempotencyRecords, visitors, log, clock, nowMs: () => this.#nowMs() };
+    this.#rescue = new Rescue({ files, path, counters, backup: () => this.#backup(), clock, random, warn });
     this.#snapshotter = new Snapshotter({
       ...shared,
       files,
@@ -168,6 +179,7 @@ export class DiskStore implements Store {
       minLogBytes,
       warn,
       onFailure: (error) => this.#fail(error),
+      onWritten: () => this.#rescue.discard(),
     });
     this.#groupCommit = new GroupCommit({
       ...shared,
@@ -233,7 +245,7 @@ export class DiskStore implements Store {
     return this.#counters;
   }
 
-  /** Set when the disk has failed. The store then serves only reads. */
+  /** Set when the disk has failed, or the directory is missing or replaced. The store then serves only reads. */
   get failure(): ApiError | undefined {
     return this.#groupCommit.failure;
   }
@@ -337,10 +349,14 @@ export class DiskStore implements Store {
   }
 
   backup(): AsyncGenerator<Buffer, void, void> {
+    return this.#backup(this.#options.clock);
+  }
+
+  #backup(clock?: Clock): AsyncGenerator<Buffer, void, void> {
     const { identity, counters } = this;
     const [idempotencyRecords, visitors] = [this.#idempotencyRecords, this.#visitors];
     const original = { identity, counters, idempotencyRecords, visitors, nowMs: () => this.#nowMs() };
-    return backupOf(original, this.#options.clock);
+    return backupOf(original, clock);
   }
 
   health(): Promise<Health> {
@@ -386,20 +402,20 @@ export class DiskStore implements Store {
     this.#isClosing = true;
     await this.#groupCommit.idle();
     const entries = this.#counters.size + this.#visitors.size + this.#idempotencyRecords.size;
-    const mayWrite = this.failure === undefined || this.#log.failure instanceof MissingDirectoryError;
-    const timeoutMs = DISK_TIMEOUT_MS + (mayWrite ? entries / CLOSED_PER_MS : 0);
+    const timeoutMs = DISK_TIMEOUT_MS + (this.isStalled ? 0 : entries / CLOSED_PER_MS);
     await within(this.#options.clock, timeoutMs, this.#end(), () => {
-      if (this.failure !== undefined) return;
-      this.#stop(new Error(`no response for ${Math.round(timeoutMs / 1000)} s`), 'does not respond');
+      const error = new Error(`no response for ${Math.round(timeoutMs / 1000)} s`);
+      if (this.#directoryError !== undefined) this.#reportUnsaved(error);
+      else if (this.failure === undefined) this.#stop(error, 'does not respond');
     });
+    this.#retry?.cancel();
   }
 
   async #end(): Promise<void> {
-    this.#retry?.cancel();
     await this.#repair;
-    this.#retry?.cancel();
-    await this.#snapshotter.close();
-    if (this.failure !== undefined) return;
+    const isSnapshotDue = await this.#snapshotter.stop();
+    if (isSnapshotDue || this.#directoryError !== undefined) await this.#saveAtStop();
+    if (this.failure !== undefined || this.#log.failure !== undefined) return;
     try {
       // Record the time, so that idempotency records and visitors continue to age from this point at the next start.
       if (this.#idempotencyRecords.size + this.#visitors.size > 0)
@@ -407,8 +423,48 @@ export class DiskStore implements Store {
       await this.#log.close();
     } catch (error) {
       this.#fail(error);
-      this.#retry?.cancel();
     }
+  }
+
+  /** Writes the last snapshot. If the directory is or was missing or replaced, logs whether the counts are saved. */
+  async #saveAtStop(): Promise<void> {
+    const { path = '.', warn } = this.#options;
+    const found = await this.#log.prepareLastSnapshot();
+    const problem = found ?? this.#directoryError;
+    try {
+      await this.#snapshotter.writeNow();
+      if (problem !== undefined)
+        warn(
+          `stopping with all counts saved in the data directory ${path}, which was found ${problem.kind} earlier`,
+        );
+    } catch (error) {
+      if (error instanceof DirectoryError && error.kind === 'replaced') return this.#rescueAtStop(error);
+      const failure = found ?? this.#log.failure;
+      if (failure !== undefined) this.#fail(failure);
+      if (problem === undefined && this.#directoryError === undefined) this.#snapshotter.warnOf(error);
+      else this.#reportUnsaved(error);
+    }
+  }
+
+  async #rescueAtStop(replaced: DirectoryError): Promise<void> {
+    const { warn } = this.#options;
+    if (this.#counters.size === 0)
+      return warn(
+        'stopping with no counts to save: the data directory has been replaced, and keeps its counts',
+      );
+    this.#fail(replaced);
+    await this.#rescue.save().then(
+      (path) =>
+        warn(`stopping with all counts saved in ${path}, because the data directory has been replaced`),
+      (error: unknown) => this.#reportUnsaved(error),
+    );
+  }
+
+  #reportUnsaved(error: unknown): void {
+    this.#options.onFailure(
+      error,
+      'stopping, and the counts were not saved: they are only in the original data directory, if it still exists, and in any backup or peer',
+    );
   }
 
   /** Adds the merged counter to the open batch if it changes. Throws an ApiError. */
@@ -482,11 +538,32 @@ export class DiskStore implements Store {
     return this.#logAheadMs + Math.floor(this.#options.pauses.runningMs());
   }
 
-  /** Makes the store read-only after a failed write, and schedules a repair. Further calls do nothing until then. */
+  /**
+   * Makes the store read-only, and schedules a repair. Until the repair succeeds, a further error is only reported if the
+   * operator has to do something else: the directory has become missing or replaced, or is back but on a full disk.
+   */
   #fail(error: unknown): void {
-    if (this.#retry !== undefined) return;
-    this.#stop(error, isFull(error) ? 'is full' : 'has failed');
-    this.#repairLater();
+    const isFirst = this.#retry === undefined;
+    if (error instanceof DirectoryError) {
+      this.#loseDirectory(error);
+    } else if (isFirst || (this.#directoryError !== undefined && isFull(error))) {
+      this.#directoryError = undefined;
+      this.#stop(error, isFull(error) ? 'is full' : 'has failed');
+    }
+    if (isFirst) this.#repairLater();
+  }
+
+  /** Makes the store read-only because its directory is missing or replaced, and rescues the counts if it is replaced. */
+  #loseDirectory(error: DirectoryError): void {
+    const isNew = error.kind !== this.#directoryError?.kind;
+    this.#directoryError = error;
+    if (isNew) this.#groupCommit.fail(new ApiError('read_only', error.message));
+    // The advice would come too late for a server that is stopping, which saves its counts and logs the result instead.
+    if (this.#isClosing) return;
+    if (isNew) this.#options.onFailure(error, error.message);
+    if (error.kind !== 'replaced') return;
+    if (isNew) this.#rescue.start();
+    else this.#rescue.retry();
   }
 
   /** Makes the store read-only. `why` completes the sentence "the disk …" in the error that clients get. */
@@ -499,7 +576,7 @@ export class DiskStore implements Store {
 
   #repairLater(): void {
     this.#retry = this.#options.clock.after(RETRY_MS, () => {
-      this.#repair = this.#repairLog();
+      if (!this.#isClosing) this.#repair = this.#repairLog();
     });
   }
 
@@ -510,11 +587,13 @@ export class DiskStore implements Store {
   async #repairLog(): Promise<void> {
     try {
       await this.#log.renew();
-    } catch {
+    } catch (error) {
+      this.#fail(error);
       this.#repairLater();
       return;
     }
     this.#retry = undefined;
+    this.#directoryError = undefined;
     this.#resume('the disk works again');
   }
 

@@ -37,30 +37,36 @@ interface Scanned {
 
 /**
  * Calls `onFrame` for each frame of a file, in order, without loading the whole file. An incomplete last frame is
- * ignored, because a crash during an append can leave one. Any other damage rejects with a CorruptFile.
+ * ignored, because a crash during an append can leave one. Any other damage rejects with a CorruptFile. If `onFrame`
+ * returns 'stop', the scan ends early, and the result only describes the part that has been read.
  */
 export async function scanFrames(
   pieces: AsyncIterable<Buffer>,
   file: string,
-  onFrame: (frame: Frame) => Promise<void> | void,
+  onFrame: (frame: Frame) => Promise<void> | 'stop' | void,
 ): Promise<Scanned> {
   const input = new PieceReader(pieces);
-  for (;;) {
-    const start = input.position;
-    // Try the synchronous read first. With millions of frames, an `await` for each would take most of the time.
-    const head = input.peekHeld(HEAD_BYTES) ?? (await input.peek(HEAD_BYTES));
-    const length = head && lengthFrom(head);
-    const size = length === undefined ? Infinity : HEAD_BYTES + length + 1;
-    const bytes = length === undefined ? undefined : (input.peekHeld(size) ?? (await input.peek(size)));
-    if (bytes === undefined || !isIntact(bytes)) {
-      const isCut = length !== undefined && bytes === undefined;
-      if (isCut || isTorn(start, size, await input.lastLine())) return { end: start, bytes: input.end };
-      const what = bytes ? 'the record does not match its checksum' : 'the record has no valid header';
-      throw new CorruptFile(file, start, what);
+  try {
+    for (;;) {
+      const start = input.position;
+      // Try the synchronous read first. With millions of frames, an `await` for each would take most of the time.
+      const head = input.peekHeld(HEAD_BYTES) ?? (await input.peek(HEAD_BYTES));
+      const length = head && lengthFrom(head);
+      const size = length === undefined ? Infinity : HEAD_BYTES + length + 1;
+      const bytes = length === undefined ? undefined : (input.peekHeld(size) ?? (await input.peek(size)));
+      if (bytes === undefined || !isIntact(bytes)) {
+        const isCut = length !== undefined && bytes === undefined;
+        if (isCut || isTorn(start, size, await input.lastLine())) return { end: start, bytes: input.end };
+        const what = bytes ? 'the record does not match its checksum' : 'the record has no valid header';
+        throw new CorruptFile(file, start, what);
+      }
+      input.skip(size);
+      const handling = onFrame({ start, bytes, payload: bytes.subarray(HEAD_BYTES, -1) });
+      if (handling === 'stop') return { end: input.position, bytes: input.end };
+      if (handling !== undefined) await handling;
     }
-    input.skip(size);
-    const handling = onFrame({ start, bytes, payload: bytes.subarray(HEAD_BYTES, -1) });
-    if (handling !== undefined) await handling;
+  } finally {
+    await input.close();
   }
 }
 

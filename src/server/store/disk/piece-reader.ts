@@ -74,6 +74,11 @@ export class PieceReader {
     }
   }
 
+  /** Closes the file, which otherwise stays open unless it has been read to its end. */
+  async close(): Promise<void> {
+    await this.#pieces.return?.();
+  }
+
   async #next(): Promise<Buffer | undefined> {
     const next = await this.#pieces.next();
     return next.done === true ? undefined : next.value;

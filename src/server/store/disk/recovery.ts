@@ -127,7 +127,7 @@ export async function recover(files: Files, options: RecoveryOptions): Promise<R
     ...found,
     log: {
       newest,
-      older: older.map(({ end }) => end),
+      older: older.map(({ head, end }) => ({ head, bytes: end })),
       identity,
       snapshots: placed === undefined ? [] : [placed.snapshot],
       missing,

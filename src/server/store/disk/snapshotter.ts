@@ -3,8 +3,8 @@
  *
  * A snapshot is written to a temporary file in small slices, so that the server can handle requests in between. The
  * file is then renamed to `counters.json`, and only after that are old segments deleted. Until then the log still has
- * every change, so a failed snapshot is simply retried, and increments continue. The exception is a missing data
- * directory, which has taken the log with it. Each snapshot checks for that, and the store then refuses increments.
+ * every change, so a failed snapshot is simply retried, and increments continue. The exception is a missing or
+ * replaced data directory (see directory-check.ts). Each snapshot checks for that, and the store then refuses increments.
  */
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import { type Clock, type Timer, pause } from '../../../common/runtime/clock.ts';
@@ -16,7 +16,7 @@ import type { Files } from '../../../common/runtime/files.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import type { Snapshot } from './record.ts';
 import type { Committed } from './recovery.ts';
-import { MissingDirectoryError, type WriteAheadLog } from './write-ahead-log.ts';
+import type { WriteAheadLog } from './write-ahead-log.ts';
 import {
   SNAPSHOT_TEMPORARY,
   SNAPSHOT_FILE,
@@ -39,6 +39,8 @@ interface SnapshotterOptions extends Committed {
   readonly warn: Log;
   /** Called when a snapshot fails and the write-ahead log has become unwritable too. */
   readonly onFailure: (error: unknown) => void;
+  /** Awaited after each successful snapshot, when the data directory has all counts. */
+  readonly onWritten: () => Promise<void>;
 }
 
 /** The minimum delay between a change and the snapshot that it triggers, so that one snapshot covers many changes. */
@@ -69,7 +71,7 @@ export class Snapshotter {
   /** Whether there are changes that `counters.json` may not include yet. */
   #behind: boolean;
   /**
-   * Whether counters have changed since the last log rotation. If so, `close` writes a snapshot and truncates the log.
+   * Whether counters have changed since the last log rotation. If so, a last snapshot is due, to truncate the log.
    */
   #hasLogged = false;
   #timer: Timer | undefined;
@@ -116,19 +118,12 @@ export class Snapshotter {
     this.#timer = this.#options.clock.after(delayMs, () => this.#start());
   }
 
-  /**
-   * Writes a last snapshot if anything has changed. Resolves when all writes have ended.
-   *
-   * This is tried even if the data directory has been found missing. The last snapshot starts a new segment and needs no
-   * earlier file, so it saves all counts if a deployment script has created the directory again.
-   */
-  async close(): Promise<void> {
+  /** Stops scheduling snapshots, and waits for the one in progress. Resolves with whether a last snapshot is due. */
+  async stop(): Promise<boolean> {
     this.#closing = true;
     this.#timer?.cancel();
     await this.#running;
-    this.#options.log.ignoreMissingDirectory();
-    if (this.#behind || this.#hasLogged) this.#start();
-    await this.#running;
+    return this.#behind || this.#hasLogged;
   }
 
   /**
@@ -146,36 +141,29 @@ export class Snapshotter {
     this.#timer = undefined;
     const { log, onFailure } = this.#options;
     const earlier = log.failure;
-    this.#running = this.#writeAndCheck().then(
+    this.#running = this.writeNow().then(
       () => {
         this.#running = undefined;
-        if (this.#hasWarned) this.#options.warn(`${SNAPSHOT_FILE} can be written again`);
         this.#failures = 0;
-        this.#hasWarned = false;
         if (this.#behind) this.changed();
       },
       (error: unknown) => {
         this.#running = undefined;
         this.#behind = true;
         this.#hasLogged = true;
-        if (log.failure !== undefined) onFailure(log.failure);
+        if (log.failure !== undefined && log.failure !== earlier) onFailure(log.failure);
         // Back off further, unless the log had already failed before this attempt. The snapshot itself may have filled
         // the disk and made the log fail, and in that case it must not be retried soon.
         if (error !== earlier) this.#failures++;
-        // The store reports a failure of the log itself, but only the first one. So if the directory disappears while the
-        // disk is already failing, the advice has to be logged here.
-        if (error instanceof MissingDirectoryError) {
-          if (earlier !== undefined && error !== earlier) this.#options.warn(error.message);
-        } else if (error !== log.failure) {
-          this.#warnOf(error);
-        }
+        this.warnOf(error);
         if (!this.#closing) this.#startIn(Math.min(MAX_RETRY_MS, BASE_RETRY_MS * 2 ** this.#failures));
       },
     );
   }
 
-  #warnOf(error: unknown): void {
-    if (this.#hasWarned) return;
+  /** Logs the first of a series of failed snapshots. The store reports a failure of the log itself. */
+  warnOf(error: unknown): void {
+    if (this.#hasWarned || error === this.#options.log.failure) return;
     this.#hasWarned = true;
     this.#options.warn(
       `${SNAPSHOT_FILE} cannot be written (${asError(error).message}): trying again. No increments are lost, but the log grows until a snapshot succeeds`,
@@ -183,12 +171,16 @@ export class Snapshotter {
   }
 
   /**
-   * Writes a snapshot, and rejects with a MissingDirectoryError if the directory or its log is missing. While the log is
-   * writable, the check comes last, so that an emptied directory still gets the counts in case the server is killed.
+   * Writes a snapshot now. Rejects with a DirectoryError if the directory is missing or replaced. The store calls this
+   * for the last snapshot, after `stop`. That snapshot starts a new segment, and needs no earlier file.
+   *
+   * While the log is writable, the check for a missing directory comes last, so that an emptied directory still gets
+   * `counters.json`. If the server is then killed, it refuses to start without its log, but the operator can merge the
+   * counts from that file.
    */
-  async #writeAndCheck(): Promise<void> {
-    const { log } = this.#options;
-    if (log.failure !== undefined) await log.checkDirectory();
+  async writeNow(): Promise<void> {
+    const { log, warn, onWritten } = this.#options;
+    await log.checkDirectory(log.failure === undefined ? 'replaced' : undefined);
     try {
       await this.#write();
     } catch (error) {
@@ -196,6 +188,9 @@ export class Snapshotter {
       throw error;
     }
     await log.checkDirectory();
+    if (this.#hasWarned) warn(`${SNAPSHOT_FILE} can be written again`);
+    this.#hasWarned = false;
+    if (log.failure === undefined) await onWritten();
   }
 
   /**
@@ -219,6 +214,8 @@ export class Snapshotter {
     const logFrom = log.newest;
     const slices = await writeTemporarySnapshot(files, snapshotSlices(this.#entries()), () => this.#pause());
     const snapshot = { logFrom, slices };
+    // A large snapshot takes seconds, during which the directory can be replaced.
+    await log.checkDirectory('replaced');
     await log.append({ snapshot });
     await this.#place(snapshot);
     if (log.oldest < logFrom) await this.#cut(logFrom);
@@ -274,6 +271,8 @@ export class Snapshotter {
     const ids = idempotencyRecords.idsBefore(logFrom);
     for (let segment = log.oldest; segment < logFrom; segment++) {
       await this.#carry(ids.get(segment) ?? []);
+      // Copying can take seconds too, and another log can have segments with the same names.
+      await log.checkDirectory();
       await log.removeBefore(segment + 1);
     }
   }

@@ -20,7 +20,7 @@ export async function openDirectory(relative: string): Promise<Files> {
       await checkFile(at(name));
       return readFile(at(name));
     },
-    pieces: (name) => piecesOf(at(name)),
+    pieces: (name, maxBytes = PIECE_BYTES) => piecesOf(at(name), maxBytes),
     async open(name) {
       await checkFile(at(name));
       return openFile(at(name));
@@ -45,9 +45,9 @@ async function checkFile(path: string): Promise<void> {
 
 const PIECE_BYTES = 2 ** 20;
 
-async function* piecesOf(path: string): AsyncGenerator<Buffer> {
+async function* piecesOf(path: string, maxBytes: number): AsyncGenerator<Buffer> {
   await checkFile(path);
-  yield* createReadStream(path, { highWaterMark: PIECE_BYTES });
+  yield* createReadStream(path, { highWaterMark: maxBytes });
 }
 
 /**

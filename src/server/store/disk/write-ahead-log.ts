@@ -36,6 +36,7 @@ import assert from 'node:assert';
 import { type Identity, noteOutgrown } from '../../../common/crdt/replica-id.ts';
 import { asError } from '../../../common/runtime/error.ts';
 import { type AppendFile, type Files, orClose } from '../../../common/runtime/files.ts';
+import { DirectoryCheck, type DirectoryError } from './directory-check.ts';
 import { encodeFrame } from './frame.ts';
 import { encodeRecord, FORMAT, type LogRecord, type SegmentHead, type Snapshot } from './record.ts';
 import { contentWith, emptyContent, type Segment, segmentName } from './segment.ts';
@@ -43,8 +44,8 @@ import { contentWith, emptyContent, type Segment, segmentName } from './segment.
 /** What the server knows about the log on disk. Recovery builds this, and `WriteAheadLog` keeps it up to date. */
 export interface Log {
   readonly newest: Segment;
-  /** The length in bytes of each segment except the newest, oldest first. */
-  readonly older: readonly number[];
+  /** The head and the length in bytes of each segment except the newest, oldest first. */
+  readonly older: readonly { readonly head: SegmentHead; readonly bytes: number }[];
   /** The server's current and earlier replica ids, from the latest record that has an `identity`. */
   readonly identity: Identity;
   /** The last two snapshots that the log has recorded, oldest first. `counters.json` must match one of them. */
@@ -142,9 +143,6 @@ async function writeSegment(
   return { segment: { head, headBytes, content }, file };
 }
 
-const renameIntoPlace = (files: Files, { segment, file }: OpenSegment): Promise<void> =>
-  orClose(file, files.rename(INCOMPLETE, segmentName(segment.head.number)));
-
 /**
  * Reads a segment's file, and yields the frames after its head, up to the last record that was successfully appended.
  * If `isChecked` is true, rejects when the file's checksum differs from the checksum of what was written.
@@ -175,21 +173,9 @@ const SPARE_ROOM = Buffer.alloc(2 ** 20);
 /** The record that ends every segment except the newest. It lets recovery notice that the next segment is missing. */
 const CONTINUED = encodeFrame(encodeRecord({ isContinued: true }));
 
-/** The data directory has been deleted, moved or emptied, so the next start would not find what the log has stored. */
-export class MissingDirectoryError extends Error {
-  /** The failure that the log already had, if any. */
-  readonly earlier: Error | undefined;
-
-  constructor(earlier?: Error) {
-    super(
-      'the data directory or its log file is missing: put it back, or if the server does not resume, take a backup with GET /backup before you stop it',
-    );
-    this.earlier = earlier;
-  }
-}
-
 export class WriteAheadLog {
   readonly #files: Files;
+  readonly #directory: DirectoryCheck;
   readonly #segmentBytes: number;
   #log: Log;
   /**
@@ -200,7 +186,10 @@ export class WriteAheadLog {
   /** The open file of the newest segment, or undefined until the first `renew` has succeeded. */
   #file: AppendFile | undefined;
   #last: Promise<unknown> = Promise.resolve();
+  /** Why `#file` must not be appended to, or undefined if it may be. */
   #failure: Error | undefined = new Error('the log is not open');
+  /** Set when the directory is found missing or replaced. Unlike `#failure`, this leaves `#file` open and intact. */
+  #directoryError: DirectoryError | undefined;
   #fullAtBytes: number;
 
   /**
@@ -209,6 +198,8 @@ export class WriteAheadLog {
    */
   constructor(files: Files, log: Log, segmentBytes: number) {
     this.#files = files;
+    this.#directory = new DirectoryCheck(files);
+    for (const { head } of log.older) this.#directory.claim(head);
     this.#log = log;
     this.#segmentBytes = segmentBytes;
     // Treat a segment in an older format as full, so that the first append starts a segment in the current format.
@@ -221,7 +212,7 @@ export class WriteAheadLog {
 
   /** The total size of all segments, in bytes. */
   get bytes(): number {
-    return this.#log.older.reduce((sum, bytes) => sum + bytes, this.#log.newest.content.bytes);
+    return this.#log.older.reduce((sum, { bytes }) => sum + bytes, this.#log.newest.content.bytes);
   }
 
   /** The number of the newest segment. */
@@ -236,11 +227,10 @@ export class WriteAheadLog {
 
   /**
    * The error that every operation currently rejects with, or undefined if the log is writable. It is set before the
-   * first `renew`, after a failed append and by `checkDirectory`. A successful `renew` clears it, and
-   * `ignoreMissingDirectory` can do so too.
+   * first `renew`, after a failed append, and when the directory is found missing or replaced. `renew` clears it.
    */
   get failure(): Error | undefined {
-    return this.#failure;
+    return this.#directoryError ?? this.#failure;
   }
 
   /**
@@ -256,8 +246,8 @@ export class WriteAheadLog {
     await this.#last;
     // Only a repair after a failed write has to verify the old file. At startup, recovery has just checked it.
     const isRepair = this.#file !== undefined;
-    // A repair cannot succeed without the old file, so leave no temporary files in a directory that has replaced ours.
-    if (isRepair && (await this.#isMissing())) throw new MissingDirectoryError();
+    // A repair cannot succeed without the old file, and must not touch the files of another log.
+    if (isRepair) await this.checkDirectory();
     if (this.#renewed !== undefined && !(await files.list()).includes(INCOMPLETE)) this.#log = this.#renewed;
     this.#renewed = undefined;
     if (isRepair) await (await writeIncomplete(files, () => [SPARE_ROOM])).close();
@@ -270,18 +260,24 @@ export class WriteAheadLog {
       yield* restOf(files, newest, isRepair);
       for (const record of missing) yield encodeFrame(encodeRecord(record));
     });
-    if (this.#failure instanceof MissingDirectoryError) {
-      // The old file is still open, and is about to be replaced. `ignoreMissingDirectory` must not return to it.
+    if (this.#failure === undefined) {
+      // The old file is still open, and is about to be replaced. The last snapshot must not append to it.
       this.#failure = new Error('the log is not open');
       await this.#file?.close().catch(() => {});
     }
     this.#renewed = { ...this.#log, newest: written.segment, missing: [], unsynced: [] };
-    await renameIntoPlace(files, written);
+    await this.#renameIntoPlace(written);
     this.#log = this.#renewed;
     this.#renewed = undefined;
     await orClose(written.file, files.syncDirectory());
     this.#file = written.file;
     this.#failure = undefined;
+    this.#directoryError = undefined;
+  }
+
+  #renameIntoPlace({ segment: { head }, file }: OpenSegment): Promise<void> {
+    this.#directory.claim(head);
+    return orClose(file, this.#files.rename(INCOMPLETE, segmentName(head.number)));
   }
 
   /**
@@ -292,7 +288,7 @@ export class WriteAheadLog {
     return this.#inTurn(async () => {
       if (this.#log.newest.content.bytes >= this.#fullAtBytes) {
         await this.#rotate().catch((error: unknown) => {
-          if (this.#failure !== undefined) throw error;
+          if (this.failure !== undefined) throw error;
           this.#fullAtBytes = this.#log.newest.content.bytes + this.#segmentBytes;
         });
       }
@@ -326,6 +322,7 @@ export class WriteAheadLog {
         // The segment is already gone if the directory has been emptied.
         const name = segmentName(this.oldest);
         if ((await this.#files.list()).includes(name)) await this.#files.remove(name);
+        this.#directory.release(this.oldest);
         this.#log = { ...this.#log, older: this.#log.older.slice(1) };
         await this.#files.syncDirectory();
       }
@@ -333,35 +330,37 @@ export class WriteAheadLog {
   }
 
   /**
-   * Makes the log fail, and rejects with a MissingDirectoryError, if the newest segment is not in the data directory.
-   * Appends cannot notice that, because an open file stays writable after it has been deleted or moved.
-   *
-   * The check waits for earlier operations, so it never fails the log during a write. It also runs if the log has
-   * already failed, because the operator must then learn that a restart would lose the counts.
+   * Makes the log fail, and rejects with a DirectoryError, if the data directory is missing or replaced. If `only` is
+   * given, a missing directory is tolerated. The check also runs if the log has already failed, because the operator must
+   * then learn that a restart would lose the counts.
    */
-  checkDirectory(): Promise<void> {
+  async checkDirectory(only?: 'replaced'): Promise<void> {
+    // The first look runs beside the appends, so that it does not delay them. A finding is confirmed between two
+    // operations, so that the log never fails during a write, or because it was changing its own files.
+    if ((await this.#inspect()) !== undefined) await this.#afterEarlier(() => this.#checkDirectory(only));
+  }
+
+  async #checkDirectory(only?: 'replaced'): Promise<void> {
+    const found = await this.#inspect();
+    if (found === undefined || (only !== undefined && found.kind !== only)) return;
+    this.#directoryError = found;
+    throw found;
+  }
+
+  /**
+   * Lets the last snapshot use any directory that holds no other log, and resolves with what is wrong with the directory,
+   * if anything. A log that has also had a failed write stays unwritable.
+   */
+  prepareLastSnapshot(): Promise<DirectoryError | undefined> {
     return this.#afterEarlier(async () => {
-      if (!(await this.#isMissing())) return;
-      if (!(this.#failure instanceof MissingDirectoryError))
-        this.#failure = new MissingDirectoryError(this.#failure);
-      throw this.#failure;
+      const found = await this.#inspect();
+      this.#directoryError = found?.kind === 'replaced' ? found : undefined;
+      return found;
     });
   }
 
-  /** Undoes the failure that `checkDirectory` has caused. A log that has also had a failed write stays unwritable. */
-  ignoreMissingDirectory(): void {
-    if (this.#failure instanceof MissingDirectoryError) this.#failure = this.#failure.earlier;
-  }
-
-  /** Whether the newest segment is known to be gone. An error such as EIO or EACCES does not show that. */
-  async #isMissing(): Promise<boolean> {
-    try {
-      return !(await this.#files.list()).includes(segmentName(this.newest));
-    } catch (error) {
-      return (
-        error instanceof Error && 'code' in error && (error.code === 'ENOENT' || error.code === 'ENOTDIR')
-      );
-    }
+  #inspect(): Promise<DirectoryError | undefined> {
+    return this.#directory.inspect(this.newest, this.#directoryError);
   }
 
   close(): Promise<void> {
@@ -373,10 +372,11 @@ export class WriteAheadLog {
    * the new file is ever lost. Recovery ignores a segment that has only a head, so a failure halfway is harmless.
    */
   async #rotate(): Promise<void> {
+    await this.#checkDirectory('replaced');
     const { newest, older, identity, snapshots } = this.#log;
     const head = { ...newest.head, number: this.newest + 1, after: newest.content, snapshots };
     const written = await writeSegment(this.#files, head, identity, () => []);
-    await renameIntoPlace(this.#files, written);
+    await this.#renameIntoPlace(written);
     const { segment, file } = written;
     await orClose(
       file,
@@ -384,7 +384,8 @@ export class WriteAheadLog {
     );
     const last = this.#file;
     this.#file = file;
-    this.#log = { ...this.#log, newest: segment, older: [...older, newest.content.bytes + CONTINUED.length] };
+    const ended = { head: newest.head, bytes: newest.content.bytes + CONTINUED.length };
+    this.#log = { ...this.#log, newest: segment, older: [...older, ended] };
     // The head does not count toward the size limit. Otherwise a very long head would fill each segment at once.
     this.#fullAtBytes = segment.headBytes + this.#segmentBytes;
     await last?.close();
@@ -408,7 +409,7 @@ export class WriteAheadLog {
   /** Runs `task` after all earlier operations have finished. Rejects without running it if the log has failed. */
   #inTurn<Result>(task: () => Promise<Result>): Promise<Result> {
     return this.#afterEarlier(() => {
-      if (this.#failure !== undefined) throw this.#failure;
+      if (this.failure !== undefined) throw this.failure;
       return task();
     });
   }

@@ -145,11 +145,13 @@ describe('a store with one increment that no snapshot has yet', () => {
         if (found === 'an older copy') for (const name of copy.names()) files.put(name, copy.bytes(name));
         files.code = undefined;
         await sim.run(sim.store.close());
+        const saved = expect.stringContaining('all counts saved in the data directory data');
+        const hasNoticed = missingMs > 0 || !['the original', 'an older copy'].includes(found);
         const next = await SimDiskStore.begin(files.crash(nothing));
         expect([next.value('n'), await next.run(next.add('n', 1, 'a key')), sim.warnings]).toEqual([
           2,
           2,
-          [],
+          hasNoticed ? [saved] : [],
         ]);
       },
     );
@@ -188,7 +190,11 @@ describe('a store with one increment that no snapshot has yet', () => {
     await sim.run(sim.add('n'));
     files.code = 'ENOENT';
     await sim.pass(60_000);
-    expect(sim.warnings).toEqual([expect.stringMatching(ADVICE)]);
+    expect([...sim.explanations, ...sim.warnings]).toEqual([
+      expect.stringContaining('is full'),
+      expect.stringMatching(ADVICE),
+    ]);
+    expect(sim.store.statistics.fault?.message).toMatch(ADVICE);
   });
 
   test('gives its advice once if its log is deleted to make room on a full disk', async () => {
@@ -197,7 +203,11 @@ describe('a store with one increment that no snapshot has yet', () => {
     await sim.run(sim.add('n'));
     files.delete('counters-000001.log');
     await sim.pass(60_000);
-    expect(sim.warnings).toEqual([expect.stringMatching(ADVICE)]);
+    expect([...sim.explanations, ...sim.warnings]).toEqual([
+      expect.stringContaining('is full'),
+      expect.stringMatching(ADVICE),
+    ]);
+    expect(sim.store.statistics.fault?.message).toMatch(ADVICE);
   });
 
   test('reports a failure if only its last snapshot finds that the directory is missing', async () => {
@@ -205,7 +215,20 @@ describe('a store with one increment that no snapshot has yet', () => {
     files.code = 'ENOENT';
     await sim.run(sim.store.close());
     expect([sim.store.failure?.code, sim.warnings]).toEqual(['read_only', []]);
+    expect(sim.explanations).toEqual([expect.stringContaining('the counts were not saved')]);
   });
+
+  test.each(['append counters.log.tmp', 'append counters.json.tmp'])(
+    'reports that its counts were not saved if it stops into an emptied directory, and the disk is full at: %s',
+    async (operation) => {
+      const { sim, files } = await begin();
+      for (const name of files.names()) files.delete(name);
+      files.fail(operation, new DiskError('ENOSPC'));
+      await sim.run(sim.store.close());
+      expect([sim.store.failure?.code, sim.warnings]).toEqual(['read_only', []]);
+      expect(sim.explanations).toEqual([expect.stringContaining('the counts were not saved')]);
+    },
+  );
 
   test.each(['EACCES', 'EMFILE', 'EIO'])(
     'keeps counting if its directory cannot be listed: %s',
