@@ -65,11 +65,12 @@ export class JoinWarnings {
         continue;
       }
       // All servers may share one list, so a server's own address is only a problem if nothing else can lead to a peer.
+      // That also holds while the address fails, as a name does during an outage of DNS.
       const hasOthers =
         entries.size > 1 || addresses.length > 1 || this.#membership.knownNodeIds().length > 0;
       for (const member of members) {
-        const { address, state, reason } = member;
-        if (state === 'candidate' || (state === 'self' && hasOthers) || this.#hasWarning(member)) continue;
+        const { address, state, reason, hasLedToSelf } = member;
+        if (state === 'candidate' || (hasLedToSelf && hasOthers) || this.#hasWarning(member)) continue;
         this.#warnOnce(entry, this.#kindOf(member), address === entry ? reason : `at ${address}, ${reason}`);
       }
     }

@@ -61,6 +61,7 @@ export class MemberTable {
       warning: '',
       error: undefined,
       hasLedToPeer: false,
+      hasLedToSelf: false,
       nextMs: Infinity,
       failures: 0,
       heardMs: undefined,

@@ -89,6 +89,8 @@ export interface Member {
   error: Error | undefined;
   /** Whether this member has been a peer, or an alias of a peer, in this run. */
   hasLedToPeer: boolean;
+  /** Whether this server itself has answered at the address in this run. */
+  hasLedToSelf: boolean;
   /** The time of the member's next check, by `clock.nowMs()`. */
   nextMs: number;
   /** Consecutive requests without a response. */

@@ -656,6 +656,7 @@ export class Membership {
     const wasPeer = isPeer(member);
     member.state = state;
     member.hasLedToPeer ||= isPeer(member) || state === 'alias';
+    member.hasLedToSelf ||= state === 'self';
     if (wasPeer || isPeer(member)) member.peerMs = this.#options.clock.nowMs();
     if (isPeer(member) && member.process !== undefined) this.#notePeer(member.process.id, member.address);
     member.reason = reason;

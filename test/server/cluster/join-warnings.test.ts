@@ -117,6 +117,22 @@ describe('an entry of --peers', () => {
     expect(a.warnings).toEqual([]);
   });
 
+  test.each([1000, 20_000])(
+    'is not logged if it has led to the server itself, and fails from %i ms on, as in an outage of DNS',
+    async (workingMs) => {
+      const { sim, names, list, a } = begin();
+      names.set('own', ['10.0.0.1']);
+      sim.start();
+      sim.servers.set('own:7000', a);
+      list(a, 'own:7000', B);
+      await sim.pass(workingMs);
+      names.clear();
+      sim.errors.set('own:7000', () => new Error('EAI_AGAIN'));
+      await sim.pass(LONG_MS);
+      expect([a.peers, a.warnings]).toEqual([[B], []]);
+    },
+  );
+
   test('is logged if it has only been a peer in an earlier run', async () => {
     const { sim, list, a } = begin();
     const b = sim.start();

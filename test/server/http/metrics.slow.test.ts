@@ -210,6 +210,7 @@ test('the metric of peers by state counts an unreachable server once, even if it
     isBusy: false,
     error: undefined,
     hasLedToPeer: false,
+    hasLedToSelf: false,
   });
   const members = [
     member('localhost:1', 'unreachable', 'node-2'),
