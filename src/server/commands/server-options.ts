@@ -88,7 +88,7 @@ export const serverFlags = {
     '--allow-host NAME',
     'accept this name in the Host header, e.g. count.example.org; separate several with commas. Other names, except ' +
       'localhost and IP addresses, get status 421. Without this flag, a server whose --host is not a loopback address ' +
-      'accepts every name',
+      "accepts every name. A server with a cluster key accepts its peers' signed messages under any name",
     hostNameFrom,
   ),
   viewsPrefixes: flag.repeated(

@@ -54,7 +54,8 @@ export async function largestOf(slices: SlicesOf, limit: number): Promise<NamedC
 const byValue = (a: Valued, b: Valued): number => b.value - a.value || (a.key < b.key ? -1 : 1);
 
 /**
- * Returns a `SlicesOf` function for the in-memory counters with this key prefix. It awaits `pause` after each slice.
+ * Returns a function that scans the counters in memory whose keys begin with `prefix`. The scan yields them in small
+ * arrays (slices), and awaits `pause` after each, so that the server can handle requests during a long scan.
  */
 export const slicesOf = (
   nodeId: string,

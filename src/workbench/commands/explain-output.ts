@@ -97,7 +97,7 @@ export function render(explained: NamedResult, isOnePlan: boolean, previous?: Na
     ...wrap(`- ${warningOn(run)}`),
     `  ${reached(smallest(explained, run).command, reach)}`,
   ];
-  const slow = `The program starts slowly, so explain skipped ${counted(leftOut, 'plan')} that could only have added warnings. Use --check strict to run all plans.`;
+  const slow = `The program starts slowly, so explain skipped ${counted(leftOut, 'plan')} that could have found further mistakes. Use --check strict to run all plans.`;
   const paragraphs = [
     failureLines(explained, previous),
     [...wrap(headingOf(explained), ''), ...(measured === undefined ? [] : measuredLines(measured, verdict))],
@@ -238,7 +238,7 @@ const labelOf = ({ level, challenge, trace }: Diagnosed): string =>
   })[level];
 
 function unjudged({ inconclusive, verdict, challenge }: Explained): string {
-  const runs = `${counted(inconclusive.length, 'run')} ${verdict === 'right' ? 'that could only add warnings ' : ''}gave no verdict`;
+  const runs = `${counted(inconclusive.length, 'run')} ${verdict === 'right' ? 'that a pass does not require ' : ''}gave no verdict`;
   const results = inconclusive.flatMap(({ result }) => (result?.kind === 'inconclusive' ? [result] : []));
   const [unrepeated] = results.flatMap((result) => result.unrepeated ?? []);
   const hadTimeout = results.some((result) => result.unrepeated === undefined);

@@ -82,7 +82,10 @@ export class Prober {
     this.#unknown = unknown;
   }
 
-  /** Performs the shared run. Resolves with undefined if the program does not answer init. */
+  /**
+   * Starts one node, sends it the requests of all probes, and resolves with a `Prober` that holds the node's reactions.
+   * Resolves with undefined if the program does not answer `init`.
+   */
   static async start(probes: readonly Probe[], hosts: ProbeHosts): Promise<Prober | undefined> {
     // The node gets all the requests twice. A reply in the second round shows that no request crashed or blocked it.
     const round = [NONSENSE, ...probes.flatMap(requestsOf)];

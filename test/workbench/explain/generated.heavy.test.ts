@@ -450,7 +450,7 @@ test('while a timer may still fix an answer, the status line shows the incorrect
   expect(statuses).toContain('waiting up to 10 s in case a timer fixes this: n1 returned [], without 1001');
 });
 
-test('a program that starts slowly gets fewer plans that can only warn, but all required plans, and the output says so', async () => {
+test('a program that starts slowly gets fewer optional plans, but all required plans, and the output says so', async () => {
   const judged = async (startMs: number, check: 'maelstrom' | 'strict') => {
     const task = { ...assignment, check, hostsOn: hosted(log()), startMs: () => startMs };
     const [result] = await explain(['./node'], { ...task, stages: [lighter('5b')] });

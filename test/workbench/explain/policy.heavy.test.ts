@@ -780,12 +780,12 @@ test.each([
   },
 );
 
-test('a slow wrong final answer of a log after a load is classified as "proven", because such polls are always slow', async () => {
+test('after a load on the Kafka-style log, a wrong final reply proves a mistake even if it is slow, because polling a long log always is', async () => {
   const first = { ...(await problemIn(['4', 'load 500', slowRead[2]])), challenge: lighter('5b') };
   expect(factsOf(historyOf(first)).problem).toBe('proven');
 });
 
-test('a slow wrong final answer of a log in a small plan is classified as "slow answer", because a timeout may have fired', async () => {
+test('in a small plan for the Kafka-style log, a final reply that is both wrong and slow proves no mistake, because a timeout in the program may have caused it', async () => {
   const first = { ...(await problemIn(slowRead, EARLY)), challenge: lighter('5b') };
   expect(factsOf(historyOf(first, AFTER_FULL_SETTLE)).problem).toBe('slow answer');
 });

@@ -88,7 +88,7 @@ test('a write that ends just as its timeout expires, as after a pause of the pro
   expect([sim.failures, sim.store.isStalled]).toEqual([[], false]);
 });
 
-test('a merge can raise a total of a counter to which peers have given more totals than --max-nodes allows', async () => {
+test('--max-nodes does not refuse a merge that only raises an existing total, even if the counter is already over that limit', async () => {
   const sim = await begin({ maxNodes: 1 });
   await sim.run(sim.store.mergeAll(new Map([['likes', new Map(Object.entries({ b: 1, c: 1 }))]])));
   expect(await sim.run(sim.merge('likes', { b: 2 }))).toBe(3);
