@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * fifteen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.9.
+ * sixteen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.10.
  */
 export const ORACLES = [
   'ee53c80',
@@ -42,6 +42,7 @@ export const ORACLES = [
   '130d4dac',
   'd2c36389',
   '5fd9dbdd',
+  '92e70e23',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
