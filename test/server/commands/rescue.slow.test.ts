@@ -2,6 +2,7 @@
 import { cpSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
+import { shellWord } from '../../../src/common/runtime/quoting.ts';
 import { textOf } from '../../support/docs/documents.ts';
 import { blocksOf } from '../../support/docs/markdown.ts';
 import { run, temporaryDirectory } from '../../support/process/program.ts';
@@ -78,7 +79,8 @@ test.each([
   await first.kill('SIGKILL');
 
   renameSync(join(own, name), join(cwd, 'rescued.backup'));
-  const server = await first.restart();
+  await shell(cwd, `cp -R ${shellWord(own)} copy`);
+  const server = await startServer({ dataDir: join(cwd, 'copy') });
   await server.increment('n', 300);
   await shell(cwd, commandWith('restore rescued'));
   const temporary = await startServer({ dataDir: join(cwd, 'rescued') });

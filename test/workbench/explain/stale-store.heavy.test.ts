@@ -83,7 +83,7 @@ describe('a counter that polls seq-kv', () => {
     expect(counterexamples.map(({ level }) => level)).not.toContain('required');
   });
 
-  test('has only one small plan repeated to show that its stale reads catch up, and not every plan', async () => {
+  test('makes explain repeat only one small plan to check that the reads catch up', async () => {
     const { attempts } = await findCounterexamples(
       { challenge, hostsOn: withInterval(polling(1000), 1000) },
       { levels: ['required'], isSmallOnly: true },

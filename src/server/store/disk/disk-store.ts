@@ -453,8 +453,10 @@ export class DiskStore implements Store {
         'stopping with no counts to save: the data directory has been replaced, and keeps its counts',
       );
     this.#fail(replaced);
+    // A deleted segment takes up space for as long as it is open, and the rescue may need that space.
+    await this.#log.close().catch(() => {});
     await this.#rescue.save().then(
-      (path) =>
+      ({ path }) =>
         warn(`stopping with all counts saved in ${path}, because the data directory has been replaced`),
       (error: unknown) => this.#reportUnsaved(error),
     );
@@ -463,7 +465,7 @@ export class DiskStore implements Store {
   #reportUnsaved(error: unknown): void {
     this.#options.onFailure(
       error,
-      'stopping, and the counts were not saved: they are only in the original data directory, if it still exists, and in any backup or peer',
+      'stopping, and the counts were not saved at this stop: keep what is left of the data directory, and any backup or rescued file',
     );
   }
 
@@ -561,9 +563,7 @@ export class DiskStore implements Store {
     // The advice would come too late for a server that is stopping, which saves its counts and logs the result instead.
     if (this.#isClosing) return;
     if (isNew) this.#options.onFailure(error, error.message);
-    if (error.kind !== 'replaced') return;
-    if (isNew) this.#rescue.start();
-    else this.#rescue.retry();
+    if (error.kind === 'replaced') this.#rescue.keepSaved();
   }
 
   /** Makes the store read-only. `why` completes the sentence "the disk …" in the error that clients get. */
@@ -593,8 +593,8 @@ export class DiskStore implements Store {
       return;
     }
     this.#retry = undefined;
+    this.#resume(this.#directoryError === undefined ? 'the disk works again' : 'the data directory is back');
     this.#directoryError = undefined;
-    this.#resume('the disk works again');
   }
 
   /**

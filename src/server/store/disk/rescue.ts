@@ -21,10 +21,10 @@ export async function checkNoRescuedCounts(files: Files, path: string): Promise<
   const name = (await files.list()).find((each) => /^rescued-.*\.backup$/.test(each));
   if (name === undefined) return;
   throw new Error(
-    `the data directory ${path} contains ${name}, which has the counts of a server whose directory was replaced. Nothing has been changed. ` +
+    `the data directory ${path} contains ${name}, which was saved by a server whose directory was replaced, and has its counts up to that time. Nothing has been changed. ` +
       "To continue with the directory's counts, move that file out of it. " +
       `To continue with the rescued counts, run g-counter-server restore NEW-DIR < ${shellWord(join(path, name))} and use NEW-DIR as the data directory. ` +
-      `To add up both, see ${GUIDE}`,
+      `Before you choose, or to add up both, see ${GUIDE}`,
   );
 }
 
@@ -45,6 +45,7 @@ interface RescueOptions {
  * keep filling a disk that has too little room.
  */
 const BACKOFF_FACTOR = 10;
+const MAX_BACKOFF_MS = 30_000;
 
 export class Rescue {
   readonly #options: RescueOptions;
@@ -52,55 +53,54 @@ export class Rescue {
   #id: string | undefined;
   /** The value of `counters.position` at the last successful attempt, which shows whether that file is up to date. */
   #savedPosition: number | undefined;
-  /** The earliest time for `retry`. It is Infinity unless the last attempt has ended in a failure. */
-  #retryMs = Infinity;
+  /** The earliest time for the next attempt in the background. It is Infinity while such an attempt is running. */
+  #nextMs = -Infinity;
+  #hasWarned = false;
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(options: RescueOptions) {
     this.#options = options;
   }
 
-  /** Saves the counts in the background, if there are any, and logs the result. */
-  start(): void {
-    const { counters, warn } = this.#options;
-    if (counters.size === 0) return;
-    this.#saveInBackground((error) =>
-      warn(
-        `this server's counts cannot be saved in the replaced data directory (${asError(error).message}): trying again. Take a backup with GET /backup before you stop the server`,
-      ),
-    );
-  }
-
-  /** Repeats a failed attempt once its backoff has passed. Further failures are not logged. */
-  retry(): void {
-    if (this.#options.clock.nowMs() >= this.#retryMs) this.#saveInBackground(() => {});
-  }
-
-  #saveInBackground(onError: (error: unknown) => void): void {
-    const { clock, warn } = this.#options;
+  /**
+   * Saves the counts in the background, if there are any. Call this each time that the directory is found replaced,
+   * because an attempt can fail, and a deployment with `rsync --delete` can remove the file again.
+   */
+  keepSaved(): void {
+    const { counters, clock, warn } = this.#options;
     const startMs = clock.nowMs();
-    this.#retryMs = Infinity;
+    if (counters.size === 0 || startMs < this.#nextMs) return;
+    this.#nextMs = Infinity;
     this.save().then(
-      (path) => warn(`this server's counts are saved in ${path}: see ${GUIDE}`),
+      ({ path, isNew }) => {
+        this.#nextMs = -Infinity;
+        this.#hasWarned = false;
+        if (isNew) warn(`this server's counts are saved in ${path}: see ${GUIDE}`);
+      },
       (error: unknown) => {
-        this.#retryMs = clock.nowMs() + BACKOFF_FACTOR * (clock.nowMs() - startMs);
-        onError(error);
+        this.#nextMs = clock.nowMs() + Math.min(BACKOFF_FACTOR * (clock.nowMs() - startMs), MAX_BACKOFF_MS);
+        if (this.#hasWarned) return;
+        this.#hasWarned = true;
+        warn(
+          `this server's counts cannot be saved in the replaced data directory (${asError(error).message}): trying again. Take a backup with GET /backup before you stop the server`,
+        );
       },
     );
   }
 
-  /** Writes the file, unless it is there and up to date. Resolves with its path, and rejects if it cannot be written. */
-  save(): Promise<string> {
+  /** Writes the file, unless it is there and up to date. `isNew` says whether it was written. Rejects if that fails. */
+  save(): Promise<{ path: string; isNew: boolean }> {
     const { files, path, counters, random } = this.#options;
     const id = (this.#id ??= uniqueIntegers(random)().toString(36));
     return this.#inTurn(async () => {
       const { position } = counters;
-      if (position !== this.#savedPosition || !(await files.list()).includes(fileName(id))) {
+      const isNew = position !== this.#savedPosition || !(await files.list()).includes(fileName(id));
+      if (isNew) {
         this.#savedPosition = undefined;
         await this.#write(id);
         this.#savedPosition = position;
       }
-      return join(path, fileName(id));
+      return { path: join(path, fileName(id)), isNew };
     });
   }
 

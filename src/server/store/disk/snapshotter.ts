@@ -190,6 +190,7 @@ export class Snapshotter {
     await log.checkDirectory();
     if (this.#hasWarned) warn(`${SNAPSHOT_FILE} can be written again`);
     this.#hasWarned = false;
+    // A rotation may have found the directory replaced since the last check began.
     if (log.failure === undefined) await onWritten();
   }
 

@@ -363,8 +363,9 @@ export class WriteAheadLog {
     return this.#directory.inspect(this.newest, this.#directoryError);
   }
 
+  /** Closes the newest segment, even if the log has failed. */
   close(): Promise<void> {
-    return this.#inTurn(async () => this.#file?.close());
+    return this.#afterEarlier(async () => this.#file?.close());
   }
 
   /**

@@ -83,7 +83,7 @@ test.each([
       await sim.pass(5000);
       await run.endLoad();
       expect(run.acknowledged).toBeGreaterThan(before);
-      expect(sim.warnings).toEqual(['the disk works again: increments are stored again']);
+      expect(sim.warnings).toEqual(['the data directory is back: increments are stored again']);
       expect((await SimDiskStore.begin(files.crash(nothing))).value('n')).toBe(run.acknowledged);
     }
   },

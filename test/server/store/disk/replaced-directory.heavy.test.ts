@@ -1,5 +1,5 @@
 /** Tests a store whose data directory is replaced by another one while it runs. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { pause } from '../../../../src/common/runtime/clock.ts';
 import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
 import { encodeFrame } from '../../../../src/server/store/disk/frame.ts';
@@ -198,12 +198,55 @@ describe('a store whose directory has been replaced', () => {
     ]);
   });
 
-  test('rescues its counts again at the stop if the file is gone', async () => {
+  test.each(['at the stop', 'within 2 s'])(
+    'rescues its counts again %s if the file is gone',
+    async (when) => {
+      const { sim, files, before } = await replaced();
+      await sim.pass(1000);
+      files.delete(rescuedIn(files).join());
+      await (when === 'at the stop' ? sim.run(sim.store.close()) : sim.pass(2000));
+      expect(await outcome(files)).toEqual([before, [1]]);
+    },
+  );
+
+  test('repeats a rescue whose name was not synced', async () => {
     const { sim, files, before } = await replaced();
     await sim.pass(1000);
     files.delete(rescuedIn(files).join());
+    files.fail('syncDirectory', new DiskError('EIO'));
+    await sim.pass(4000);
+    expect(await outcome(files)).toEqual([before, [1]]);
+  });
+
+  test('waits for a rescue in progress when it stops, and starts no second one', async () => {
+    const { sim, files, before } = await replaced();
+    sim.clock.after(2000, files.hold('append rescuing'));
+    await sim.pass(1000);
     await sim.run(sim.store.close());
     expect(await outcome(files)).toEqual([before, [1]]);
+    expect(files.operations.filter((each) => each.startsWith('create rescuing'))).toHaveLength(1);
+  });
+
+  test('backs off if a long rescue keeps filling the disk', async () => {
+    const { sim, files } = await replaced();
+    files.before = async (operation) => {
+      if (!operation.startsWith('append')) return;
+      await pause(sim.clock, 3000);
+      throw new DiskError('ENOSPC');
+    };
+    await sim.pass(60_000);
+    expect(files.operations.filter((each) => each.startsWith('create rescuing'))).toHaveLength(2);
+  });
+
+  test('leaves the other log alone at the stop if the directory cannot be listed for a moment', async () => {
+    const { sim, files } = await replaced();
+    await sim.pass(1000);
+    files.put('counters.json.tmp', Buffer.from("the other server's next snapshot"));
+    const before = files.contents();
+    const error = new DiskError('EMFILE');
+    vi.spyOn(files, 'list').mockRejectedValueOnce(error).mockRejectedValueOnce(error);
+    await sim.run(sim.store.close());
+    expect(files.contents()).toEqual(before);
   });
 
   test('updates the rescued file if the same directory replaces the original a second time', async () => {
@@ -328,6 +371,46 @@ test.each([
   },
 );
 
+test.each([
+  ['no file if it has no counters', async () => new MemoryFiles(), 0],
+  ['its counts again at the stop, although no snapshot is due', () => used('stopped'), 1],
+])('a store whose repair finds another log saves %s', async (_, create, count) => {
+  const files = await create();
+  const sim = await SimDiskStore.begin(files, { mayBeReplaced: true });
+  files.fail('append', new DiskError('ENOSPC'));
+  await sim.run(sim.add('n'));
+  swap(files, await used('killed'));
+  await sim.pass(3000);
+  expect(rescuedIn(files)).toHaveLength(count);
+  files.delete(rescuedIn(files).join());
+  await sim.run(sim.store.close());
+  expect(rescuedIn(files)).toHaveLength(count);
+});
+
+test('a rescue at the stop can use the space of the deleted segment', async () => {
+  const files = new MemoryFiles();
+  const open = vi.spyOn(files, 'open');
+  const { sim } = await begin(files);
+  const close = vi.spyOn(await open.mock.results[0]?.value, 'close');
+  swap(files, await used('killed'));
+  files.before = async () => {
+    if (close.mock.calls.length === 0) throw new DiskError('ENOSPC');
+  };
+  await sim.run(sim.store.close());
+  expect(await rescuedValues(files)).toEqual([1]);
+});
+
+test('if a stop has no room in an empty directory, the original starts again once it has the new segment', async () => {
+  const { sim, files } = await begin();
+  const original = new MemoryFiles();
+  swap(files, original);
+  files.fail('append counters.json.tmp', new DiskError('ENOSPC'));
+  await sim.run(sim.store.close());
+  await expect(SimDiskStore.begin(original)).rejects.toThrow(`${SECOND} is missing`);
+  original.put(SECOND, files.bytes(SECOND));
+  expect((await SimDiskStore.begin(original)).value('n')).toBe(1);
+});
+
 describe('a store does not take its directory for a replaced one', () => {
   /** Takes a store through a snapshot, a repair, a rotation and a stop. Returns its reports and the value that it left. */
   async function exercise({ sim, files }: Awaited<ReturnType<typeof begin>>) {
@@ -382,6 +465,16 @@ describe('a store does not take its directory for a replaced one', () => {
       throw new DiskError('EIO');
     };
     expect(await exercise(run)).toEqual(healthy);
+  });
+
+  test('if only its last snapshot fails', async () => {
+    const { sim, files } = await begin();
+    files.fail('append counters.json.tmp', new DiskError('ENOSPC'));
+    await sim.run(sim.store.close());
+    expect([sim.explanations, sim.warnings]).toEqual([
+      [],
+      [expect.stringContaining('No increments are lost')],
+    ]);
   });
 
   test('if its segments cannot be read', async () => {
