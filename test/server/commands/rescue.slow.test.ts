@@ -82,7 +82,7 @@ test.each([
   await shell(cwd, `cp -R ${shellWord(own)} copy`);
   const server = await startServer({ dataDir: join(cwd, 'copy') });
   await server.increment('n', 300);
-  await shell(cwd, commandWith('restore rescued'));
+  await shell(cwd, commandWith('restore rescued').replace('&&', ''));
   const temporary = await startServer({ dataDir: join(cwd, 'rescued') });
   await shell(cwd, commandWith('export --url').replace(':8081', `:${temporary.port}`));
   await shell(cwd, commandWith(method).replace(':8080', `:${server.port}`));
