@@ -260,8 +260,10 @@ function rewritten(files: Files, rewrite: (record: LogRecord, isLast: boolean) =
   return {
     list: () => files.list(),
     read,
-    async *pieces(name) {
-      yield await read(name);
+    async *pieces(name, maxBytes) {
+      // Only the check of the directory passes `maxBytes`. It would take the rewritten heads for those of another log, and
+      // fail the run before the planted bug shows, so it gets an empty file, which proves nothing.
+      if (maxBytes === undefined) yield await read(name);
     },
     open: (name) => files.open(name),
     rename: (from, to) => files.rename(from, to),
