@@ -347,6 +347,29 @@ describe('a store whose directory has been replaced', () => {
   });
 });
 
+test('a snapshot does not delete the rescued file if a rotation finds the directory replaced during its last check', async () => {
+  const { sim, files } = await begin(new MemoryFiles(), 1000);
+  // The check that follows the snapshot reads our segment, but only gets the result a second later.
+  const pieces = files.pieces.bind(files);
+  files.pieces = async function* (name) {
+    const bytes = files.bytes(name);
+    if (sim.store.statistics.snapshots > 0) {
+      files.pieces = pieces;
+      await pause(sim.clock, 1000);
+    }
+    yield bytes;
+  };
+  await sim.pass(1000);
+  expect(files.pieces === pieces).toBe(true);
+  await sim.run(sim.add('long'.repeat(500)));
+  swap(files, await used('killed'));
+  const before = files.contents();
+  await sim.run(sim.add('n'));
+  // This ends before the first repair, which would write a deleted file again.
+  await sim.pass(1000);
+  expect(await outcome(files)).toEqual([before, [1]]);
+});
+
 test('a store whose directory is first missing and then replaced reports both, and rescues its counts', async () => {
   const { sim, files } = await begin();
   swap(files, new MemoryFiles());
