@@ -83,6 +83,7 @@ export const areas = [
       'conformance',
       'retries',
       ...[
+        'directory-check',
         'frame',
         'record',
         'lock',

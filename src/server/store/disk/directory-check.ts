@@ -14,6 +14,14 @@
  * other logs. Any of them can have counts that we lack. A plain copy of our present files has no such counts, and is
  * ours. We never compare a file's present inode, because some file systems do not keep inode numbers stable.
  *
+ * The first record of a segment can be many megabytes long, but its fingerprints and the checksum of the previous
+ * segment come first. So we compare heads by their beginnings, and one small read recognizes a segment of ours. Only a
+ * segment that begins differently is decoded.
+ *
+ * Snapshots and repairs check every segment. Increments wait for a rotation, so a rotation only checks that our newest
+ * segment is in place, and that no file has the name of the next one. If either is in doubt, it checks every segment
+ * too. A rotation can therefore add a segment beside those of another log, but does not overwrite any of them.
+ *
  * Refusing a healthy server would be worse than missing a replacement, so these things prove nothing:
  *
  * - A segment whose head is incomplete or damaged.
@@ -21,14 +29,14 @@
  *   leaves such a file, which recovery discards but does not delete. The file has no counts.
  * - An error such as EIO or EACCES. It does not show that our directory is back either, so an earlier finding stands.
  *
- * A missing or replaced directory makes the log fail until a repair finds our directory again. The server changes no
- * snapshot or segment in a replaced directory, and saves its counts beside them (see rescue.ts). A directory that only
- * lacks our log has no other log to protect, so the last snapshot of a clean stop saves the counts into it.
+ * A missing or replaced directory makes the log fail until a repair finds our directory again. Once the server has found
+ * its directory replaced, it changes no snapshot or segment there, and saves its counts beside them (see rescue.ts).
+ * Until then it appends to its open segment, even if `cp` has overwritten that file with another log. A directory that
+ * only lacks our log has no other log to protect, so the last snapshot of a clean stop saves the counts into it.
  */
-import { hash } from 'node:crypto';
 import { DecodeError, NewerVersionError } from '../../../common/runtime/decode.ts';
 import type { Files } from '../../../common/runtime/files.ts';
-import { CorruptFile, scanFrames } from './frame.ts';
+import { CorruptFile, payloadStartsWith, scanFrames } from './frame.ts';
 import { decodeRecord, encodeRecord, type SegmentHead } from './record.ts';
 import { segmentName, segmentNumber } from './segment.ts';
 
@@ -52,13 +60,15 @@ export class DirectoryError extends Error {
   }
 }
 
-/** Segments are read in pieces of this size, because a check usually needs only the head. */
+/** Segments are read in pieces of this size, because a check usually needs only the beginning. */
 const PIECE_BYTES = 16_384;
+/** Heads are compared up to this length. The fields before the list of snapshots take about half of it. */
+const BEGINNING_LENGTH = 400;
 
 export class DirectoryCheck {
   readonly #files: Files;
-  /** The hashes of our heads, by segment number. A segment gets another head each time that it is rewritten. */
-  readonly #heads = new Map<number, Set<string>>();
+  /** The beginnings of our heads, by segment number. A segment gets another head each time that it is rewritten. */
+  readonly #heads = new Map<number, readonly Buffer[]>();
 
   constructor(files: Files) {
     this.#files = files;
@@ -66,7 +76,7 @@ export class DirectoryCheck {
 
   /** Records that a head is ours. Call this before the rename of its file, which can take effect even if it fails. */
   claim(head: SegmentHead): void {
-    this.#heads.set(head.number, (this.#heads.get(head.number) ?? new Set<string>()).add(hashOf(head)));
+    this.#heads.set(head.number, [...this.#headsOf(head.number), beginningOf(head)]);
   }
 
   /** Forgets the heads of a segment that has been deleted. */
@@ -94,8 +104,26 @@ export class DirectoryCheck {
     return numbers.includes(newest) ? undefined : finding('missing', newest);
   }
 
+  /** Whether a rotation can skip `inspect`. `newest` is the number of our newest segment. Never rejects. */
+  async isSafeToRotate(newest: number): Promise<boolean> {
+    try {
+      const names = await this.#files.list();
+      return !names.includes(segmentName(newest + 1)) && (await this.#beginsLikeOurs(newest));
+    } catch {
+      return false;
+    }
+  }
+
+  /** Whether the first piece of a segment shows one of our heads. Rejects if the file cannot be read. */
+  async #beginsLikeOurs(number: number): Promise<boolean> {
+    for await (const piece of this.#files.pieces(segmentName(number), PIECE_BYTES))
+      return this.#headsOf(number).some((ours) => payloadStartsWith(piece, ours));
+    return false;
+  }
+
   /** Whether a segment proves that the directory holds another log. Rejects if the file cannot be read. */
   async #provesAnotherLog(number: number): Promise<boolean> {
+    if (await this.#beginsLikeOurs(number)) return false;
     const name = segmentName(number);
     const found = { hasOtherHead: false, hasRecord: false };
     try {
@@ -116,15 +144,21 @@ export class DirectoryCheck {
   #isOtherHead(number: number, payload: Buffer): boolean {
     try {
       const head = decodeRecord(payload).segment;
-      return head?.number === number && this.#heads.get(number)?.has(hashOf(head)) !== true;
+      return head?.number === number && !this.#headsOf(number).some((ours) => ours.equals(beginningOf(head)));
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       return error instanceof NewerVersionError;
     }
   }
+
+  #headsOf(number: number): readonly Buffer[] {
+    return this.#heads.get(number) ?? [];
+  }
 }
 
-const hashOf = (segment: SegmentHead): string => hash('sha256', encodeRecord({ segment }), 'base64');
+/** Returns the first bytes of a head's record. The closing brace is left out, because the identity follows in the file. */
+const beginningOf = (segment: SegmentHead): Buffer =>
+  Buffer.from(encodeRecord({ segment }).slice(0, -1).slice(0, BEGINNING_LENGTH));
 
 const isAbsent = (error: unknown): boolean =>
   error instanceof Error && 'code' in error && (error.code === 'ENOENT' || error.code === 'ENOTDIR');

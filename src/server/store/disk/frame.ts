@@ -21,6 +21,10 @@ export function encodeFrame(payload: string): Buffer {
   return frame;
 }
 
+/** Whether the payload of the frame at the start of `bytes` begins with `prefix`. This verifies no checksum. */
+export const payloadStartsWith = (bytes: Buffer, prefix: Buffer): boolean =>
+  prefix.equals(bytes.subarray(HEAD_BYTES, HEAD_BYTES + prefix.length));
+
 interface Frame {
   /** The byte offset of the frame in the file. */
   readonly start: number;

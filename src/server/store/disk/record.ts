@@ -35,7 +35,7 @@ const Snapshot = object({
 });
 export type Snapshot = ReturnType<typeof Snapshot>;
 
-/** The first record of every log segment. */
+/** The first record of every log segment. `snapshots` must stay last, because directory-check.ts compares beginnings. */
 const SegmentHead = object({
   format,
   number: integer,

@@ -373,7 +373,7 @@ export class WriteAheadLog {
    * the new file is ever lost. Recovery ignores a segment that has only a head, so a failure halfway is harmless.
    */
   async #rotate(): Promise<void> {
-    await this.#checkDirectory('replaced');
+    if (!(await this.#directory.isSafeToRotate(this.newest))) await this.#checkDirectory('replaced');
     const { newest, older, identity, snapshots } = this.#log;
     const head = { ...newest.head, number: this.newest + 1, after: newest.content, snapshots };
     const written = await writeSegment(this.#files, head, identity, () => []);
