@@ -90,7 +90,11 @@ function select(): void {
 }
 
 async function addToNewKey(): Promise<void> {
-  const key = byId('new-key', HTMLInputElement).value;
+  const field = byId('new-key', HTMLInputElement);
+  // A stray space would create a second counter that looks the same, and counters cannot be deleted.
+  const key = field.value.trim();
+  field.value = key;
+  if (!field.reportValidity()) return;
   setLine(newDone, '');
   const value = await addAndList(key, {
     amount: byId('new-amount', HTMLInputElement),

@@ -72,6 +72,41 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
     expect(await addWith(first)).toMatchObject({ text: 'tea is now 1', value: 1, attempts: 2 });
   });
 
+  async function pageWithFive(key: string) {
+    const server = await startServer();
+    await server.increment(key, 5);
+    const page = await browser.newPage();
+    onTestFinished(() => page.close());
+    await page.goto(`http://127.0.0.1:${server.port}`);
+    return { server, page, field: page.locator('#new-key') };
+  }
+
+  test.each(['my likes ', '  my likes', '\tmy likes\u00A0\u3000'])(
+    'ignores the white space around the new key %j',
+    async (typed) => {
+      const { server, page, field } = await pageWithFive('my likes');
+      await field.fill(typed);
+      await field.press('Enter');
+      await page.locator('#new button[aria-busy=false]').waitFor();
+      expect((await server.read('my likes')).value).toBe(6);
+    },
+  );
+
+  test('is not sent if the new key has only spaces, and the browser asks for a key', async () => {
+    const { page, field } = await pageWithFive('likes');
+    await field.fill('   ');
+    await page.locator('#new button').click();
+    expect(await page.locator('#new-key:invalid:focus').count()).toBe(1);
+    expect(await page.locator('#new button').getAttribute('aria-busy')).toBeNull();
+  });
+
+  test("uses the exact key of an existing counter's row, including its spaces", async () => {
+    const { server, page } = await pageWithFive(' likes ');
+    await page.locator('#counters tbody button').click();
+    await page.locator('#counters button[aria-busy=false]').waitFor();
+    expect((await server.read(' likes ')).value).toBe(6);
+  });
+
   test('shows its result if the response takes 59 s', async () => {
     const slow = inTurn(hangs(59_000), (route) => route.continue());
     expect(await addWith(slow)).toMatchObject({ text: 'tea is now 1', value: 1, attempts: 1 });
