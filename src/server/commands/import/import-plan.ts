@@ -13,7 +13,7 @@
  */
 import assert from 'node:assert';
 import { createHash } from 'node:crypto';
-import { plus } from '../../../common/crdt/g-counter.ts';
+import { plus, value as sumOf } from '../../../common/crdt/g-counter.ts';
 import type { NamedCounter } from '../../store/store.ts';
 import type { Counts } from './counts/counts.ts';
 import { asArgument, BadFile, shown } from './counts/table.ts';
@@ -34,7 +34,7 @@ export interface Plan {
   readonly source: string;
   /** The name under which the counts are stored in each counter: `SOURCE~imported`. */
   readonly totalName: string;
-  /** The counters that the import increases, sorted by key. */
+  /** The counters in which the import raises the source's total, sorted by key. */
   readonly changes: readonly Change[];
   /** The number of counters that already have exactly the file's count from this source. */
   readonly same: number;
@@ -49,6 +49,7 @@ export interface Change {
   readonly total: number;
   /** The value of the counter before the import. */
   readonly before: number;
+  /** The value after the import. It equals `before` if the counter's lower bound hides the whole count. */
   readonly after: number;
 }
 
@@ -59,6 +60,8 @@ interface Overlap {
   readonly count: number;
   /** The value of the counter on the server. */
   readonly value: number;
+  /** The sum of the counter's totals, to which an import adds. It is below `value` if a lower bound is larger. */
+  readonly sum: number;
   /** The counter's totals from earlier imports, by their names, which end in `SUFFIX`. */
   readonly imported: ReadonlyMap<string, number>;
 }
@@ -75,8 +78,10 @@ interface EarlierImport {
 }
 
 interface Comparison {
-  /** The values on the server of the counters that the import would increase. New counters are not included. */
+  /** The values on the server of the counters that the import would change. New counters are not included. */
   readonly values: ReadonlyMap<string, number>;
+  /** For the same counters, the sums of their totals. A sum is only included if it is below the counter's lower bound. */
+  readonly hiddenSums: ReadonlyMap<string, number>;
   /** For the same counters, the totals that were imported earlier from this source. Zeros are not included. */
   readonly earlierTotals: ReadonlyMap<string, number>;
   /** The keys for which the server already has at least the file's count from this source. */
@@ -100,9 +105,12 @@ export async function planImport(file: Counts, list: List, options: SourceOption
   const source = options.source ?? fingerprintOf(keys, counts);
   const totalName = source + SUFFIX;
   const comparison = await compare(file, countersAround(keys, list), totalName);
-  const { values, earlierTotals, unchanged, imports } = comparison;
+  const { values, hiddenSums, earlierTotals, unchanged, imports } = comparison;
   const own = imports.get(totalName);
-  const warnings = checkSource(file, keys.length, comparison, own, options);
+  const warnings = [
+    ...checkSource(file, keys.length, comparison, own, options),
+    ...lowerBoundWarning(hiddenSums.size),
+  ];
 
   const changes: Change[] = [];
   for (const key of keys) {
@@ -110,13 +118,13 @@ export async function planImport(file: Counts, list: List, options: SourceOption
     const total = counts.get(key);
     assert(total !== undefined);
     const before = values.get(key) ?? 0;
-    const after = plus(before, total - (earlierTotals.get(key) ?? 0));
-    if (after === undefined) {
+    const sum = plus(hiddenSums.get(key) ?? before, total - (earlierTotals.get(key) ?? 0));
+    if (sum === undefined) {
       throw new BadFile(
         `${shown(key)} would exceed 2^53 - 1, the largest value of a counter, when its count is added to the value on the server: correct or remove its row`,
       );
     }
-    changes.push({ key, total, before, after });
+    changes.push({ key, total, before, after: Math.max(before, sum) });
   }
   return { source, totalName, changes, same: own?.same ?? 0, larger: own?.shrunk ?? 0, warnings };
 }
@@ -128,6 +136,7 @@ async function compare(
   totalName: string,
 ): Promise<Comparison> {
   const values = new Map<string, number>();
+  const hiddenSums = new Map<string, number>();
   const earlierTotals = new Map<string, number>();
   const unchanged = new Set<string>();
   const imports = new Map<string, EarlierImport>();
@@ -139,7 +148,8 @@ async function compare(
     const count = file.byKey.get(key);
     if (count === undefined || count === 0) continue;
     const imported = new Map([...nodes].filter(([name]) => name.endsWith(SUFFIX)));
-    addToImports(imports, { key, count, value, imported });
+    const sum = sumOf(nodes) ?? value;
+    addToImports(imports, { key, count, value, sum, imported });
     ownExport.add(counter, count, imported);
     if (value >= count) covered++;
     if (value === count) equal++;
@@ -150,9 +160,10 @@ async function compare(
       continue;
     }
     values.set(key, value);
+    if (sum < value) hiddenSums.set(key, sum);
     if (earlierTotal > 0) earlierTotals.set(key, earlierTotal);
   }
-  return { values, earlierTotals, unchanged, covered, equal, imports, ownExport };
+  return { values, hiddenSums, earlierTotals, unchanged, covered, equal, imports, ownExport };
 }
 
 function addToImports(imports: Map<string, EarlierImport>, overlap: Overlap): void {
@@ -241,6 +252,13 @@ function shrunkWarning({ shrunk, source }: EarlierImport): string[] {
   ];
 }
 
+function lowerBoundWarning(keys: number): string[] {
+  if (keys === 0) return [];
+  return [
+    `a lower bound, as set by POST /sync, is above the sum of the totals for ${keys} of the keys. The import stores their counts in full, but a value only grows once that sum exceeds its bound`,
+  ];
+}
+
 function secondFileRefusal(earlier: readonly EarlierImport[], isLikeExport: boolean): BadFile {
   const caution = isLikeExport ? ` Note that ${LIKE_OWN_EXPORT}: if it is, do not import it.` : '';
   return new BadFile(
@@ -271,10 +289,10 @@ function choicesFor(earlier: readonly EarlierImport[], howToAdd: string): string
   const [first] = earlier;
   assert(first !== undefined);
   const { example, grown, same, shrunk } = first;
-  const { count, value } = example;
+  const { count, value, sum } = example;
   const key = shown(example.key);
   const outcome = (added: number): string =>
-    added > 0 ? `${key} becomes ${BigInt(value) + BigInt(added)}` : `${key} stays ${value}`;
+    added > value - sum ? `${key} becomes ${BigInt(sum) + BigInt(added)}` : `${key} stays ${value}`;
   const updates = earlier
     .slice(0, MAX_SOURCES)
     .flatMap(({ source }) => [

@@ -88,6 +88,58 @@ test('a second file with the same keys is refused until --source says whether it
   );
 });
 
+describe('if a counter has 2 increments and a lower bound', () => {
+  async function serverWith(lowerBound: number): Promise<ServerProcess> {
+    const server = await startServer();
+    await server.increment('default', 2);
+    await server.post('/sync', { count: lowerBound });
+    return server;
+  }
+
+  test.each([
+    [500, 18, 500],
+    [500, 498, 500],
+    [500, 600, 602],
+    [Number.MAX_SAFE_INTEGER, 18, Number.MAX_SAFE_INTEGER],
+  ])(
+    'of %d, an import of %d predicts the value %d, and stores the whole count',
+    async (bound, count, value) => {
+      const server = await serverWith(bound);
+      const { stdout } = await importing(server, `default,${count}\n`, '--source', 'old');
+      expect(stdout).toContain(`"default": ${bound} -> ${value}\n`);
+      expect(stdout).toContain(`added ${value - bound} to 1 counter`);
+      expect(stdout).toContain('warning: a lower bound');
+      expect(await valuesOf(server)).toEqual({ default: value });
+      expect((await server.sync('default')).get('old~imported')).toBe(count);
+    },
+  );
+
+  test.each([
+    [18, 30, 'stays 500', 'stays 500'],
+    [18, 490, 'stays 500', 'becomes 510'],
+    [18, 600, 'becomes 602', 'becomes 620'],
+    [600, 700, 'becomes 702', 'becomes 1302'],
+  ])(
+    'of 500, and files with %d and %d are imported, the choices for the second file show their real results',
+    async (first, second, updated, added) => {
+      for (const [choice, outcome, flags] of [
+        ['the earlier counts', updated, ['old', '--update']],
+        ['another period or part', added, ['new']],
+      ] as const) {
+        const server = await serverWith(500);
+        await importing(server, `default,${first}\n`, '--source', 'old');
+        const file = `default,${second}\n`;
+        expect((await importing(server, file)).stderr).toContain(`${choice}, "default" ${outcome}:`);
+        const { stdout } = await importing(server, file, '--source', ...flags);
+        const { value } = await server.read('default');
+        expect(outcome.split(' ')[1]).toBe(`${value}`);
+        expect(stdout).toContain(`-> ${value}\n`);
+        expect(stdout.includes('lower bound')).toBe(first < 500);
+      }
+    },
+  );
+});
+
 /** Returns the flags that a refusal suggests adding, except for suggestions with the placeholder COLUMN or PATH. */
 const proposalsIn = (refusal: string): string[] =>
   [...refusal.matchAll(/\badd ((?: ?--[a-z-]+(?: (?!if |with |--)(?:'.*?'|[\w.]*\w))?)+)/g)]
