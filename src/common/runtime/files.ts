@@ -23,7 +23,11 @@ export interface Files {
 
 /** A file that is only appended to. */
 export interface AppendFile {
-  /** Identifies the file across restarts. A copied or restored file has another fingerprint. */
+  /**
+   * Identifies the file across restarts by its inode and creation time, so a copied or restored file has another
+   * fingerprint. Where the creation time is unavailable, Node.js reports the time of the last change, or 0. The
+   * fingerprint then changes with each write, or is the same for a copy that has reused the inode.
+   */
   readonly fingerprint: string;
   append(bytes: Uint8Array): Promise<void>;
   sync(): Promise<void>;

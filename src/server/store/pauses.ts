@@ -53,9 +53,14 @@ export function watchForPauses(clock: Clock, idleMs: () => number): Pauses {
   let lastMs = clock.nowMs();
   let runningMs = lastMs;
   let ticks = 0;
-  /** The pauses whose backlog may still be waiting, oldest first. */
+  /**
+   * The recent pauses, oldest first. A pause stays in this list until the process can be assumed to have read all the
+   * requests that arrived during the pause.
+   */
   const recent: Pause[] = [];
 
+  // If the process has been idle since the pause ended, it has caught up, so the short limit applies. If it has been busy
+  // all the time, requests from the pause may still be unread, so the long limit applies.
   const isBacklogRead = ({ end }: Pause): boolean =>
     idleMs() > end.idleMs
       ? lastMs - end.ms >= MIN_BACKLOG_MS

@@ -83,7 +83,7 @@ describe('if a node only answers its first poll, explain names', () => {
     expect((await foundIn('5a', 'poll n0, send k1 n0', hanging())).cause?.id).toBe('never-answers');
   });
 
-  test('swap-given-up instead, if the send has ignored a rejected cas', async () => {
+  test('swap-given-up as the cause of an unseen message, if the node acknowledged the send although its compare-and-swap was rejected', async () => {
     const node = hanging(async ({ ask }) => {
       await ask('lin-kv', { type: 'write', key: 'log', value: 1 });
       await ask('lin-kv', { type: 'cas', key: 'log', from: 0, to: 2 });

@@ -260,7 +260,7 @@ describe('if a program has results for one challenge, another challenge', () => 
         expect(await recognised({ ...echo, send: reaction, poll: reaction }, unknown)).toEqual(judged);
       });
 
-      test('but not if it says so for its requests in the other way', async () => {
+      test('but is skipped if the program also reports no handler for the requests of the challenge, with error 10 in one case and by exiting in the other', async () => {
         const reaction = unknown === declines ? exitsWithNoHandler : declines;
         expect(await recognised({ ...echo, send: reaction, poll: reaction }, unknown)).toMatchObject(skipped);
       });

@@ -435,7 +435,7 @@ export class DiskStore implements Store {
       await this.#snapshotter.writeNow();
       if (problem !== undefined)
         warn(
-          `stopping with all counts saved in the data directory ${path}, which was found ${problem.kind} earlier`,
+          `stopping with all counts saved in the data directory ${path}, which was found ${problem.kind} during this run`,
         );
     } catch (error) {
       if (error instanceof DirectoryError && error.kind === 'replaced') return this.#rescueAtStop(error);

@@ -173,6 +173,16 @@ const SPARE_ROOM = Buffer.alloc(2 ** 20);
 /** The record that ends every segment except the newest. It lets recovery notice that the next segment is missing. */
 const CONTINUED = encodeFrame(encodeRecord({ isContinued: true }));
 
+/**
+ * The log's file is in one of three states:
+ *
+ * - Not open yet, before the first successful `renew`: `#file` is undefined, and `#failure` is set.
+ * - Open: `#file` can be appended to, and `#failure` is undefined.
+ * - Given up, after a failed append or because `renew` is replacing it: `#file` is closed, and `#failure` is set.
+ *
+ * `#renewed` is only set while `#failure` is set. `#directoryError` can be set in the second and the third state, and
+ * blocks appends in both. A successful `renew` leads to the second state, and clears `#renewed` and `#directoryError`.
+ */
 export class WriteAheadLog {
   readonly #files: Files;
   readonly #directory: DirectoryCheck;
@@ -183,7 +193,7 @@ export class WriteAheadLog {
    * reports an error, so the next call to `renew` checks whether it has to adopt this state.
    */
   #renewed: Log | undefined;
-  /** The open file of the newest segment, or undefined until the first `renew` has succeeded. */
+  /** The file of the newest segment, or undefined until the first `renew` has succeeded. */
   #file: AppendFile | undefined;
   #last: Promise<unknown> = Promise.resolve();
   /** Why `#file` must not be appended to, or undefined if it may be. */
