@@ -1,19 +1,22 @@
 /** Replaces the data directory of a real server, and follows the manual's guide. */
-import { cpSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { shellWord } from '../../../src/common/runtime/quoting.ts';
 import { textOf } from '../../support/docs/documents.ts';
 import { blocksOf } from '../../support/docs/markdown.ts';
-import { run, temporaryDirectory } from '../../support/process/program.ts';
+import { counterFrom } from '../../support/json.ts';
+import { Program, run, temporaryDirectory } from '../../support/process/program.ts';
 import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 
 const PATH = [resolve('bin'), process.env['PATH']].join(delimiter);
-const commands = blocksOf(textOf('docs/server-reference.md')).flatMap(({ lines }) => lines);
-const commandWith = (words: string) => commands.find((line) => line.includes(words)) ?? 'false';
+// The guide's code blocks are indented, because they belong to a numbered list.
+const blocks = blocksOf(textOf('docs/server-reference.md').replaceAll(/^ +/gm, ''));
+const blockWith = (words: string) =>
+  blocks.map(({ lines }) => lines.join('\n')).find((text) => text.includes(words)) ?? 'false';
 
-async function shell(cwd: string, command: string) {
-  expect(await run('sh', ['-c', command], { cwd, env: { PATH } })).toMatchObject({ status: 0 });
+async function shell(cwd: string, command: string, env: NodeJS.ProcessEnv = {}) {
+  expect(await run('sh', ['-ec', command], { cwd, env: { PATH, ...env } })).toMatchObject({ status: 0 });
 }
 
 /** Puts `directory` in the place of a server's own, adds 20 to `n`, and resolves with the name of the rescued file. */
@@ -64,27 +67,62 @@ test('import refuses a data directory with rescued counts before it connects to 
   });
 });
 
-test.each([
-  ['is unrelated', 'import --from'],
-  ['is an earlier copy', 'merge-export.mjs'],
-  ['is the original of the copy that the server ran on', 'merge-export.mjs'],
-])("the manual's steps give the exact total if the other directory %s", async (relation, method) => {
-  const cwd = temporaryDirectory();
-  cpSync('docs/merge-export.mjs', join(cwd, 'docs/merge-export.mjs'));
-  const [original, second] = [await directoryWith1000(), join(cwd, 'data')];
-  if (relation !== 'is unrelated') cpSync(original, second, { recursive: true });
-  const [own, other] = relation === 'is an earlier copy' ? [original, second] : [second, original];
-  const first = await startServer({ dataDir: own });
-  const name = await replace(first, other);
-  await first.kill('SIGKILL');
+/** Returns the content of each file in a directory, by name. */
+const contentsOf = (directory: string) =>
+  readdirSync(directory, { withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map(({ name }) => [name, readFileSync(join(directory, name), 'latin1')]);
 
-  renameSync(join(own, name), join(cwd, 'rescued.backup'));
-  await shell(cwd, `cp -R ${shellWord(own)} copy`);
-  const server = await startServer({ dataDir: join(cwd, 'copy') });
-  await server.increment('n', 300);
-  await shell(cwd, commandWith('restore rescued').replace('&&', ''));
-  const temporary = await startServer({ dataDir: join(cwd, 'rescued') });
-  await shell(cwd, commandWith('export --url').replace(':8081', `:${temporary.port}`));
-  await shell(cwd, commandWith(method).replace(':8080', `:${server.port}`));
-  expect((await server.read('n')).value).toBe(1320);
+/** Follows steps 2 to 5 of the guide with `other` as the main copy, and resolves with the value of `n` in that copy. */
+async function combine(cwd: string, dataDir: string, method: string) {
+  await shell(cwd, blockWith('restore own').replace('/var/lib/g-counter', shellWord(dataDir)));
+  const servers = blockWith('--port 0')
+    .split('\n')
+    .map((line) => new Program('sh', ['-c', `exec ${line.replace(/&$/, '')}`], { cwd, env: { PATH } }));
+  const [second, main] = await Promise.all(
+    servers.map((server) => server.until(() => /"serving (http:[^"]+)"/.exec(server.stderr)?.[1])),
+  );
+  const prefix = temporaryDirectory();
+  cpSync('docs/merge-export.mjs', join(prefix, 'lib/node_modules/g-counter/docs/merge-export.mjs'));
+  await shell(cwd, blockWith(method), {
+    main,
+    second,
+    npm_config_prefix: prefix,
+    npm_config_update_notifier: 'false',
+  });
+  const { value } = counterFrom(await (await fetch(`${main}/counter/n`)).json());
+  for (const server of servers) await server.kill('SIGTERM');
+  return value;
+}
+
+test.each([
+  ['is unrelated', 'import --from', 'merge-export.mjs'],
+  ['is an earlier copy', 'merge-export.mjs', 'import --from'],
+  ['is the original of the copy that the server ran on', 'merge-export.mjs', 'import --from'],
+])(
+  'if the other directory %s, the guide gives the exact total, even after a wrong choice, and changes no original',
+  async (relation, right, wrong) => {
+    const cwd = temporaryDirectory();
+    const [original, second] = [await directoryWith1000(), join(cwd, 'data')];
+    if (relation !== 'is unrelated') cpSync(original, second, { recursive: true });
+    const [own, other] = relation === 'is an earlier copy' ? [original, second] : [second, original];
+    const first = await startServer({ dataDir: own });
+    const name = await replace(first, other);
+    await first.kill('SIGKILL');
+    cpSync(join(own, name), join(cwd, 'own.backup'));
+    const before = contentsOf(own);
+
+    expect(await combine(cwd, own, wrong)).not.toBe(1020);
+    await shell(cwd, 'rm -r own other');
+    expect(await combine(cwd, own, right)).toBe(1020);
+    const server = await startServer({ dataDir: join(cwd, 'other') });
+    expect(await server.increment('n', 300)).toBe(1320);
+    expect(contentsOf(own)).toEqual(before);
+  },
+);
+
+test('every command in the manual runs merge-export.mjs from the same path as the guide', () => {
+  const pages = readdirSync('docs').filter((name) => name.endsWith('.md'));
+  const commands = pages.flatMap((name) => textOf(`docs/${name}`).match(/node .*merge-export\.mjs/g) ?? []);
+  expect([...new Set(commands)]).toHaveLength(1);
 });
