@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * sixteen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.10.
+ * seventeen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.11.
  */
 export const ORACLES = [
   'ee53c80',
@@ -43,6 +43,7 @@ export const ORACLES = [
   'd2c36389',
   '5fd9dbdd',
   '92e70e23',
+  '58262c75',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
