@@ -190,12 +190,11 @@ function describe(counts: Counts, plan: Plan): void {
 }
 
 function largestOf(changes: readonly Change[]): Change[] {
-  const addedBy = ({ before, after }: Change): number => after - before;
   let largest: Change[] = [];
   for (const change of changes) {
     const last = largest[EXAMPLES - 1];
-    if (last !== undefined && addedBy(change) <= addedBy(last)) continue;
-    largest = [...largest, change].toSorted((a, b) => addedBy(b) - addedBy(a)).slice(0, EXAMPLES);
+    if (last !== undefined && change.added <= last.added) continue;
+    largest = [...largest, change].toSorted((a, b) => b.added - a.added).slice(0, EXAMPLES);
   }
   return largest;
 }

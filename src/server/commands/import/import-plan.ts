@@ -47,6 +47,8 @@ export interface Change {
   readonly key: string;
   /** The count in the file, which becomes the source's total in this counter. */
   readonly total: number;
+  /** The amount by which the source's total grows. */
+  readonly added: number;
   /** The value of the counter before the import. */
   readonly before: number;
   /** The value after the import. It equals `before` if the counter's lower bound hides the whole count. */
@@ -118,13 +120,14 @@ export async function planImport(file: Counts, list: List, options: SourceOption
     const total = counts.get(key);
     assert(total !== undefined);
     const before = values.get(key) ?? 0;
-    const sum = plus(hiddenSums.get(key) ?? before, total - (earlierTotals.get(key) ?? 0));
+    const added = total - (earlierTotals.get(key) ?? 0);
+    const sum = plus(hiddenSums.get(key) ?? before, added);
     if (sum === undefined) {
       throw new BadFile(
         `${shown(key)} would exceed 2^53 - 1, the largest value of a counter, when its count is added to the value on the server: correct or remove its row`,
       );
     }
-    changes.push({ key, total, before, after: Math.max(before, sum) });
+    changes.push({ key, total, added, before, after: Math.max(before, sum) });
   }
   return { source, totalName, changes, same: own?.same ?? 0, larger: own?.shrunk ?? 0, warnings };
 }
@@ -255,7 +258,7 @@ function shrunkWarning({ shrunk, source }: EarlierImport): string[] {
 function lowerBoundWarning(keys: number): string[] {
   if (keys === 0) return [];
   return [
-    `a lower bound, as set by POST /sync, is above the sum of the totals for ${keys} of the keys. The import stores their counts in full, but a value only grows once that sum exceeds its bound`,
+    `a lower bound, as set by POST /sync, is above the sum of the totals for ${keys} of the keys. The import stores their counts in full, but only raises a value once that sum exceeds its bound`,
   ];
 }
 

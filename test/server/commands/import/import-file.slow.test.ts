@@ -114,6 +114,12 @@ describe('if a counter has 2 increments and a lower bound', () => {
     },
   );
 
+  test('that hides the largest count of a file, the preview still lists that counter first', async () => {
+    const file = JSON.stringify({ ...many(10), default: 400 });
+    const { stdout } = await importing(await serverWith(500), file, '--source', 'old', '--dry-run');
+    expect(stdout).toContain('11 keys\n  "default": 500 -> 500\n');
+  });
+
   test.each([
     [18, 30, 'stays 500', 'stays 500'],
     [18, 490, 'stays 500', 'becomes 510'],
