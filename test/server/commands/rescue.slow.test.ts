@@ -82,6 +82,8 @@ async function combine(cwd: string, dataDir: string, method: string) {
   const [second, main] = await Promise.all(
     servers.map((server) => server.until(() => /"serving (http:[^"]+)"/.exec(server.stderr)?.[1])),
   );
+  // If the copy had kept the replica id of its original, a merge would hide some of these increments.
+  await fetch(`${main}/counter/incr/n?amount=300`, { method: 'POST' });
   const prefix = temporaryDirectory();
   cpSync('docs/merge-export.mjs', join(prefix, 'lib/node_modules/g-counter/docs/merge-export.mjs'));
   await shell(cwd, blockWith(method), {
@@ -112,11 +114,11 @@ test.each([
     cpSync(join(own, name), join(cwd, 'own.backup'));
     const before = contentsOf(own);
 
-    expect(await combine(cwd, own, wrong)).not.toBe(1020);
+    expect(await combine(cwd, own, wrong)).not.toBe(1320);
     await shell(cwd, 'rm -r own other');
-    expect(await combine(cwd, own, right)).toBe(1020);
+    expect(await combine(cwd, own, right)).toBe(1320);
     const server = await startServer({ dataDir: join(cwd, 'other') });
-    expect(await server.increment('n', 300)).toBe(1320);
+    expect((await server.read('n')).value).toBe(1320);
     expect(contentsOf(own)).toEqual(before);
   },
 );

@@ -260,7 +260,7 @@ describe('if a program has results for one challenge, another challenge', () => 
         expect(await recognised({ ...echo, send: reaction, poll: reaction }, unknown)).toEqual(judged);
       });
 
-      test('but is skipped if the program also reports no handler for the requests of the challenge, with error 10 in one case and by exiting in the other', async () => {
+      test('but is skipped if the program answers unknown requests with error 10 and exits with "no handler" at the requests of the challenge, or the reverse', async () => {
         const reaction = unknown === declines ? exitsWithNoHandler : declines;
         expect(await recognised({ ...echo, send: reaction, poll: reaction }, unknown)).toMatchObject(skipped);
       });
