@@ -85,7 +85,13 @@ describe('a rotation refuses, and changes no file, if a segment of another log h
     files.operations.length = 0;
     return [await log.rotate().catch((error: unknown) => error), files.operations];
   }
-  const refused = [expect.objectContaining({ kind: 'replaced' }), []];
+  const refused = [
+    expect.objectContaining({
+      kind: 'replaced',
+      evidence: expect.stringContaining('belongs to another log'),
+    }),
+    [],
+  ];
 
   test('under the next number, while our newest segment is still in place', async () => {
     expect(await outcomeOf(await mixed(3))).toEqual(refused);
@@ -107,6 +113,17 @@ describe('a rotation refuses, and changes no file, if a segment of another log h
     else own.files.put(segmentName(2), Buffer.alloc(0));
     expect(await outcomeOf(own)).toEqual(refused);
   });
+});
+
+test('a directory stays replaced if the other log becomes unreadable after its beginning has been read', async () => {
+  const { files, log } = await logWith(1);
+  files.put(segmentName(1), (await logWith(1)).files.bytes(segmentName(1)));
+  await expect(log.checkDirectory()).rejects.toThrow('replaced');
+  files.pieces = async function* (name) {
+    yield files.bytes(name).subarray(0, 40);
+    throw new DiskError('EIO');
+  };
+  expect(await log.prepareLastSnapshot()).toMatchObject({ kind: 'replaced' });
 });
 
 test('a segment is still recognized as ours if the first read returns only a few bytes', async () => {
