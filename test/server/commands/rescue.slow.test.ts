@@ -118,7 +118,7 @@ test.each([
     await shell(cwd, 'rm -r own other');
     expect(await combine(cwd, own, right)).toBe(1320);
     const server = await startServer({ dataDir: join(cwd, 'other') });
-    expect((await server.read('n')).value).toBe(1320);
+    expect(await server.increment('n', 1)).toBe(1321);
     expect(contentsOf(own)).toEqual(before);
   },
 );

@@ -200,8 +200,8 @@ function largestOf(changes: readonly Change[]): Change[] {
 }
 
 function summaryOf({ changes, source }: Plan): string {
-  const added = changes.reduce((sum, { before, after }) => sum + BigInt(after - before), 0n);
-  return `${added} to ${some(changes.length, 'counter')}, as the source ${source}`;
+  const valueGrowth = changes.reduce((sum, { before, after }) => sum + BigInt(after - before), 0n);
+  return `${valueGrowth} to ${some(changes.length, 'counter')}, as the source ${source}`;
 }
 
 const some = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
