@@ -26,6 +26,7 @@ import { errorReply, jsonReply, type Reply } from './reply.ts';
 import type { Context, Route } from './route.ts';
 import { routeOf } from './routes.ts';
 import { authorityOf, type Target, targetFrom } from './target.ts';
+import { allowHalfClose } from './tls-ending.ts';
 import { Turns } from './turns.ts';
 import { Watchers } from './watchers.ts';
 import { adviceFor } from './unsupported-requests.ts';
@@ -138,11 +139,17 @@ export class HttpServer {
       if (tls === undefined) this.#connections.add(socket);
       else this.#connections.addHandshake(socket);
     });
-    this.#server.on('secureConnection', (socket: Socket) => this.#connections.add(socket));
+    this.#server.on('secureConnection', (socket: Socket) => {
+      // The order matters, because `add` takes over the listeners that the socket has so far.
+      this.#connections.add(socket);
+      allowHalfClose(socket, options.afterThisTurn);
+    });
     this.#server.on('clientError', (error, socket) => answerClientError(error, socket, this.#connections));
-    this.#server.on('connect', (_: IncomingMessage, socket: Duplex) =>
-      answerClientError(NO_TUNNEL, socket, this.#connections),
-    );
+    this.#server.on('connect', (_: IncomingMessage, socket: Duplex) => {
+      // Node removes its own error listener before this event. Without a listener, a reset would end the process.
+      socket.on('error', () => socket.destroy());
+      answerClientError(NO_TUNNEL, socket, this.#connections);
+    });
     this.#server.on('checkExpectation', (request: IncomingMessage, response: ServerResponse) => {
       this.#connections.addRequest(request, response);
       this.#send(request, response, errorReply(UNMET));

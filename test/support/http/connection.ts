@@ -1,6 +1,7 @@
-import { type Socket, connect } from 'node:net';
+import type { Socket } from 'node:net';
 import { documentedAs } from './api-document.ts';
 import { firstResponse } from './api-error.ts';
+import { type Address, connected, openSocket } from './transport.ts';
 
 /** Returns the text of an HTTP/1.1 request. */
 export function requestText(
@@ -24,8 +25,11 @@ export function requestText(
  * Sends bytes to a counter server, and resolves with all received text once the server closes the connection. If the
  * bytes begin with a request for a path, this rejects unless the first response matches the OpenAPI document.
  */
-export async function exchange(port: number, ...pieces: readonly (string | Buffer)[]): Promise<string> {
-  const answer = await exchangeBytes({ port }, ...pieces);
+export async function exchange(
+  to: Address | number,
+  ...pieces: readonly (string | Buffer)[]
+): Promise<string> {
+  const answer = await exchangeBytes(to, ...pieces);
   const [, method, path] =
     /^([A-Z]+) (\/\S*) HTTP\/1\.[01]\r\n/.exec(pieces[0]?.toString('latin1') ?? '') ?? [];
   const first = firstResponse(answer, method === 'HEAD');
@@ -35,11 +39,11 @@ export async function exchange(port: number, ...pieces: readonly (string | Buffe
 
 /** Sends bytes, and resolves with all received text once the server closes the connection. */
 export function exchangeBytes(
-  to: { readonly port: number; readonly host?: string },
+  to: Address | number,
   ...pieces: readonly (string | Buffer)[]
 ): Promise<string> {
   return new Promise((resolve) => {
-    const socket = connect({ host: '127.0.0.1', ...to, noDelay: true });
+    const socket = openSocket(to);
     let answer = '';
     socket.on('data', (chunk) => (answer += chunk.toString('latin1')));
     // After its last response, a server may reset the connection while the client is still sending.
@@ -78,11 +82,11 @@ export class Connection {
     socket.on('close', () => this.#reject(new ConnectionClosed('the connection was closed')));
   }
 
-  static open(port: number): Promise<Connection> {
+  static open(to: Address | number): Promise<Connection> {
     return new Promise((resolve, reject) => {
-      const socket = connect({ port, host: '127.0.0.1', noDelay: true });
+      const socket = openSocket(to);
       socket.on('error', (error) => reject(new ConnectionClosed(error.message)));
-      socket.once('connect', () => resolve(new Connection(socket)));
+      void connected(socket).then(() => resolve(new Connection(socket)));
     });
   }
 
