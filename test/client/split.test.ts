@@ -251,7 +251,7 @@ describe('during a split', () => {
     },
   );
 
-  test('calls with the option once and no idempotency key stay at their server after a part has succeeded', async () => {
+  test('after a server has accepted one part of a batch that has the option `once` and no idempotency key, the client retries the other part there instead of failing over', async () => {
     const { send, other } = withFates([REPLACED, 'whole', 'no connection'], { servers: [{}, {}] });
     expect([await send(['a', 'b'], { once: 'ann' }), other.asked]).toEqual([[1, 1], []]);
   });

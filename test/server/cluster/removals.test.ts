@@ -74,7 +74,7 @@ test('a merge keeps at most MAX_REMOVALS decisions', () => {
   expect(mergeRemovals(merged, many(3 * MAX_REMOVALS, true, 'third')).size).toBe(MAX_REMOVALS);
 });
 
-test('beyond the limit on decisions, a merge drops registrations before removals, and the oldest first', () => {
+test('a merge with more than MAX_REMOVALS entries forgets the oldest registrations first, and the oldest removals only if no registration is left', () => {
   const merged = mergeRemovals(many(MAX_REMOVALS - 1, true), many(3, false, 'other'));
   expect([...merged.values()].filter(({ removed }) => removed)).toHaveLength(MAX_REMOVALS - 1);
   expect(merged.has('other-2')).toBe(true);

@@ -203,8 +203,10 @@ export class Appender {
       position: state.place.position,
       checksum: state.checksum,
     };
-    // A write that is past its deadline is left out, and the others are sent again without it. All attempts go to the
-    // same key, so at most one of them gets into the log, and its serial shows which writes it contained.
+    // A retry leaves out the writes whose deadline (`sendByMs`) has passed, so two attempts at one entry can contain
+    // different writes. That is safe, because all attempts try to create the same etcd key, and at most one succeeds.
+    // `attempts` records the writes of each attempt by its serial number. When the entry appears in the log, its serial
+    // number therefore shows which writes were stored.
     const isInTime = writes.map(({ sendByMs }) => nowMs <= sendByMs);
     attempts.set(
       head.serial,

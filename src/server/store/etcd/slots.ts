@@ -35,7 +35,10 @@ const RETRY_MS = 500;
 /** Returns the server's address from the value of a `holder/` or `live/` key, which has the form `CLAIM_ID ADDRESS`. */
 export const addressIn = (value: string): string => value.replace(/^\S* /, '');
 
-/** The etcd key that exists for as long as the lease on a slot, and its value, which is different for each claim. */
+/**
+ * The `holder/` key that a server creates in etcd when it claims a slot. etcd deletes the key when the server's lease
+ * expires. Each claim writes a different value, so a transaction can compare the value to check that the claim still holds.
+ */
 export interface Holder {
   readonly key: string;
   readonly value: string;
