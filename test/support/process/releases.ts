@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * seventeen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.11.
+ * eighteen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.12.
  */
 export const ORACLES = [
   'ee53c80',
@@ -44,6 +44,7 @@ export const ORACLES = [
   '5fd9dbdd',
   '92e70e23',
   '58262c75',
+  '28f2070c',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
