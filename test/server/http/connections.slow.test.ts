@@ -306,6 +306,7 @@ describe.each(TRANSPORTS)('over %s', (transport) => {
         ['in the middle of a body', requestText('POST', '/counter/incr/k', {}, '{}').slice(0, -1)],
         ['without waiting for a response', increment],
         ['without waiting for 100 pipelined responses', increment.repeat(100)],
+        // An error that would crash a real server appears here as an unhandled error, which fails the run of Vitest.
         ['after a CONNECT request', requestText('CONNECT', 'localhost:80')],
         ['after a request for a backup', requestText('GET', '/backup')],
         ['during an event stream', watch],

@@ -3,11 +3,14 @@
  * soak suite sends ten times as many requests.
  */
 import { readFileSync } from 'node:fs';
-import { connect } from 'node:net';
 import { expect, test } from 'vitest';
 import type { Random } from '../../../src/common/runtime/random.ts';
 import { below, streams } from '../../../src/common/sim/random.ts';
 import { MODEL, modelRequest, orderlyRequest, unrulyRequest } from './random-requests.ts';
+import { lastResponse } from '../../support/http/api-error.ts';
+import { exchange, requestText } from '../../support/http/connection.ts';
+import { type Address, TRANSPORTS, connected, flagsFor, openSocket } from '../../support/http/transport.ts';
+import { counterFrom } from '../../support/json.ts';
 import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { bySuite } from '../../support/suite.ts';
 
@@ -52,10 +55,10 @@ class Session {
    * Sends the requests in random pieces, and resolves with the responses. `isAnswered` sends a request on another
    * connection, to distinguish a stuck connection from a slow server.
    */
-  run(port: number, isAnswered: () => Promise<unknown>): Promise<string> {
+  run(address: Address, isAnswered: () => Promise<unknown>): Promise<string> {
     const random = this.#random;
     return new Promise((resolve) => {
-      const socket = connect({ port, host: '127.0.0.1', noDelay: true });
+      const socket = openSocket(address);
       let answers = '';
       socket.on('data', (chunk) => (answers += chunk.toString('latin1')));
       socket.on('error', () => {});
@@ -70,20 +73,20 @@ class Session {
       const bytes = Buffer.from(this.texts.join(''), 'latin1');
       const pieces = 1 + below(random, 6);
       let sent = 0;
-      const next = (piece: number): void => {
+      const sendPiece = (piece: number): void => {
         const end = piece === pieces ? bytes.length : sent + below(random, bytes.length - sent + 1);
         const isWritten = socket.write(bytes.subarray(sent, end));
         sent = end;
         if (piece < pieces) {
-          if (isWritten) setImmediate(next, piece + 1);
-          else socket.once('drain', () => next(piece + 1));
+          if (isWritten) setImmediate(sendPiece, piece + 1);
+          else socket.once('drain', () => sendPiece(piece + 1));
         } else if (!this.isOrderly) {
           // A half-close need not end an event stream, so a session that may have one destroys its socket instead.
           if (below(random, 2) === 0 && !this.texts.some(isWatching)) socket.end();
           else socket.write('', () => socket.destroy());
         }
       };
-      socket.once('connect', () => next(1));
+      void connected(socket).then(() => sendPiece(1));
     });
   }
 }
@@ -118,39 +121,45 @@ const rssMb = ({ pid }: ServerProcess): number =>
     ? Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1024
     : 0;
 
-test('under random and malformed requests, the server never crashes, hangs or responds with 500, and counts valid increments correctly', async () => {
-  const seed = Number(process.env['FUZZ_SEED'] ?? 1);
-  const random = streams(seed)('fuzz');
-  const server = await startServer();
-  const outcome = new Outcome();
-  const client = async (): Promise<void> => {
-    while (outcome.requests < REQUESTS && outcome.faults.length === 0 && server.isRunning) {
-      const session = new Session(random);
-      outcome.add(session, await session.run(server.port, () => server.get('/health')));
-    }
-  };
-  await Promise.all(Array.from({ length: SESSIONS_AT_ONCE }, client));
+test.each(TRANSPORTS)(
+  'under random and malformed requests over %s, the server never crashes, hangs or responds with 500, and counts valid increments correctly',
+  async (transport) => {
+    const seed = Number(process.env['FUZZ_SEED'] ?? 1);
+    const random = streams(seed)('fuzz');
+    const server = await startServer({ args: flagsFor(transport) });
+    const address = { port: server.port, transport };
+    const get = async (path: string) =>
+      lastResponse(await exchange(address, requestText('GET', path, { connection: 'close' })));
+    const outcome = new Outcome();
+    const client = async (): Promise<void> => {
+      while (outcome.requests < REQUESTS && outcome.faults.length === 0 && server.isRunning) {
+        const session = new Session(random);
+        outcome.add(session, await session.run(address, () => get('/health')));
+      }
+    };
+    await Promise.all(Array.from({ length: SESSIONS_AT_ONCE }, client));
 
-  const about = { seed, faults: outcome.faults.slice(0, 1), isRunning: server.isRunning };
-  expect({
-    ...about,
-    said: server.lines.filter((line) => !/"level":"(?:info|warning)"/.test(line)),
-  }).toEqual({
-    seed,
-    faults: [],
-    isRunning: true,
-    said: [],
-  });
-  const { value } = await server.read(MODEL);
-  const { acknowledged, sent } = outcome;
-  expect({ seed, tooFew: value < acknowledged, tooMany: value > sent }).toEqual({
-    seed,
-    tooFew: false,
-    tooMany: false,
-  });
-  expect(outcome.values.size).toBe(acknowledged);
-  expect(acknowledged).toBeGreaterThan(REQUESTS / 10);
-  expect((await server.get('/health')).status).toBe(200);
-  expect((await server.get('/metrics')).body).not.toContain('status="500"');
-  expect(rssMb(server)).toBeLessThan(MAX_RSS_MB);
-});
+    const about = { seed, faults: outcome.faults.slice(0, 1), isRunning: server.isRunning };
+    expect({
+      ...about,
+      said: server.lines.filter((line) => !/"level":"(?:info|warning)"/.test(line)),
+    }).toEqual({
+      seed,
+      faults: [],
+      isRunning: true,
+      said: [],
+    });
+    const { value } = counterFrom(JSON.parse((await get(`/counter/${MODEL}`)).body));
+    const { acknowledged, sent } = outcome;
+    expect({ seed, tooFew: value < acknowledged, tooMany: value > sent }).toEqual({
+      seed,
+      tooFew: false,
+      tooMany: false,
+    });
+    expect(outcome.values.size).toBe(acknowledged);
+    expect(acknowledged).toBeGreaterThan(REQUESTS / 10);
+    expect((await get('/health')).status).toBe(200);
+    expect((await get('/metrics')).body).not.toContain('status="500"');
+    expect(rssMb(server)).toBeLessThan(MAX_RSS_MB);
+  },
+);

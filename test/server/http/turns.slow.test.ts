@@ -1,12 +1,12 @@
 /** Tests how `Turns` shares the event loop between costly requests, new connections and established connections. */
-import { connect } from 'node:net';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, describe, expect, test } from 'vitest';
 import { systemClock } from '../../../src/common/runtime/system.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import { Turns } from '../../../src/server/http/turns.ts';
 import { Connection, requestText } from '../../support/http/connection.ts';
 import { eventually } from '../../support/eventually.ts';
 import { openHttpServer, openStore } from '../../support/http/http-server.ts';
+import { TRANSPORTS, openSocket, reset, tlsFor } from '../../support/http/transport.ts';
 
 const closing: (() => unknown)[] = [];
 afterEach(async () => {
@@ -116,63 +116,66 @@ test('an idle server runs the first request of one new connection in each turn o
   expect(tasks).toEqual([]);
 });
 
-test.each([
-  ['lists', '/counters'],
-  ['metrics', '/metrics'],
-  ['event streams', '/counters/watch'],
-])(
-  'while costly requests for %s wait for their turn, increments are answered, and the request of a client that disconnects is skipped',
-  async (_, path) => {
-    const turns: (() => void)[] = [];
-    const answered: string[] = [];
-    const [{ server, port }, store] = await Promise.all([
-      openHttpServer(
-        {},
-        {
-          maxConnections: 6,
-          // The clock stands still, so requests never use up a time slice.
-          clock: { ...systemClock, nowMs: () => 0 },
-          afterThisTurn: (task) => turns.push(task),
-          onRequest: (_method, asked) => answered.push(asked),
-        },
-      ),
-      openStore(),
-    ]);
-    server.serve({ store, cluster: undefined, state: 'serving' });
-    const open = async (): Promise<Connection> => {
-      const connection = await Connection.open(port);
-      closing.unshift(() => connection.close());
-      return connection;
-    };
-    closing.push(
-      () => server.close(),
-      () => store.close(),
-    );
-    const made = (): number => answered.filter((asked) => asked === path).length;
-    const honest = await open();
-    // The first request of a connection waits for the end of a turn, which this test controls.
-    await honest.ask(requestText('GET', '/'));
-    const waiting = await Promise.all(Array.from({ length: 4 }, open));
-    for (const each of waiting) void each.ask(requestText('GET', path)).catch(() => {});
-    await eventually(() => expect(made()).toBe(1));
-    const gone = connect({ port, host: '127.0.0.1' });
-    await new Promise((resolve) => gone.write(requestText('GET', path), resolve));
-    for (const value of [1, 2, 3]) {
-      const { body } = await honest.ask(requestText('POST', '/counter/incr/k'));
-      expect(body).toContain(`"new_value":${value}}`);
-    }
-    expect(made()).toBe(1);
-    gone.resetAndDestroy();
-    // The server is at its connection limit, so it accepts a new connection only after it has noticed the reset.
-    const health = requestText('GET', '/health');
-    await eventually(async () => expect((await (await open()).ask(health)).status).toBe(200));
-    while (turns.length > 0) {
-      turns.shift()?.();
-      await honest.ask(health);
-    }
-    expect(made()).toBe(4);
-  },
-);
+describe.each(TRANSPORTS)('over %s', (transport) => {
+  test.each([
+    ['lists', '/counters'],
+    ['metrics', '/metrics'],
+    ['event streams', '/counters/watch'],
+  ])(
+    'while costly requests for %s wait for their turn, increments are answered, and the request of a client that resets its connection is skipped',
+    async (_, path) => {
+      const turns: (() => void)[] = [];
+      const answered: string[] = [];
+      const [{ server, port }, store] = await Promise.all([
+        openHttpServer(
+          {},
+          {
+            maxConnections: 6,
+            tls: tlsFor(transport),
+            // The clock stands still, so requests never use up a time slice.
+            clock: { ...systemClock, nowMs: () => 0 },
+            afterThisTurn: (task) => turns.push(task),
+            onRequest: (_method, asked) => answered.push(asked),
+          },
+        ),
+        openStore(),
+      ]);
+      server.serve({ store, cluster: undefined, state: 'serving' });
+      const open = async (): Promise<Connection> => {
+        const connection = await Connection.open({ port, transport });
+        closing.unshift(() => connection.close());
+        return connection;
+      };
+      closing.push(
+        () => server.close(),
+        () => store.close(),
+      );
+      const made = (): number => answered.filter((asked) => asked === path).length;
+      const honest = await open();
+      // The first request of a connection waits for the end of a turn, which this test controls.
+      await honest.ask(requestText('GET', '/'));
+      const waiting = await Promise.all(Array.from({ length: 4 }, open));
+      for (const each of waiting) void each.ask(requestText('GET', path)).catch(() => {});
+      await eventually(() => expect(made()).toBe(1));
+      const gone = openSocket({ port, transport });
+      await new Promise((resolve) => gone.write(requestText('GET', path), resolve));
+      for (const value of [1, 2, 3]) {
+        const { body } = await honest.ask(requestText('POST', '/counter/incr/k'));
+        expect(body).toContain(`"new_value":${value}}`);
+      }
+      expect(made()).toBe(1);
+      reset(gone);
+      // The server is at its connection limit, so it accepts a new connection only after it has noticed the reset.
+      const health = requestText('GET', '/health');
+      await eventually(async () => expect((await (await open()).ask(health)).status).toBe(200));
+      while (turns.length > 0) {
+        turns.shift()?.();
+        await honest.ask(health);
+      }
+      expect(made()).toBe(4);
+    },
+  );
+});
 
 test('when too many writes are waiting, further writes get 429 and are not counted, while reads and health checks are answered', async () => {
   const [{ server, port }, store] = await Promise.all([
