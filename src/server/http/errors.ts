@@ -84,7 +84,7 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
     too_many_counters: [409, 'a new counter would exceed `--max-counters`, or half of that limit for a view'],
     too_many_idempotency_keys: [
       429,
-      'the server remembers `--max-idempotency-keys` keys, and refuses new ones until some expire',
+      'the keys have reached the number or size that `--max-idempotency-keys` allows; retry later',
       { 'retry-after': '10' },
     ],
     too_many_nodes: [409, 'the counter would have more totals than `--max-nodes`'],

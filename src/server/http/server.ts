@@ -140,7 +140,7 @@ export class HttpServer {
       else this.#connections.addHandshake(socket);
     });
     this.#server.on('secureConnection', (socket: Socket) => {
-      // The order matters, because `add` takes over the listeners that the socket has so far.
+      // `add` holds back existing `end` listeners until the response is sent, so `allowHalfClose` must come after it.
       this.#connections.add(socket);
       allowHalfClose(socket, options.afterThisTurn);
     });

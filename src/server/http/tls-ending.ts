@@ -7,8 +7,9 @@
  *
  * A reset can look like such a half-close. At the end of the handshake, Node writes messages of its own, such as the
  * session tickets of TLS 1.3. If the client has reset the connection by then, that write fails without an error event,
- * the input ends normally, and no later write ever finishes. So whenever a socket has stopped reading, we ask the system
- * whether it is still connected. Asking earlier would drop the request of a client that sends an increment and leaves.
+ * the input ends normally, and no later write ever finishes. So we ask the system whether the socket is still connected
+ * when its input has ended, or is paused, as it is behind a pending response. Closing the socket any earlier would drop
+ * the unread request of a client that sends an increment and leaves.
  */
 import type { Socket } from 'node:net';
 

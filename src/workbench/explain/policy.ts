@@ -218,8 +218,8 @@ export function isCertain(found: Counterexample): boolean {
     if (found.kind === 'unanswered' && found.operation.failure?.kind === 'error') return true;
   }
   // Otherwise the problem is certain if the messages show a mistake, with two exceptions. First, a client's request that
-  // timed out needs a second run, because the mistake may be a harmless stray reply from a node that was merely slow. A
-  // timeout of `init` needs none, because the malformed message is often the reply to `init` itself. Second, a wrong
+  // timed out needs a second run, because the mistake may be a harmless stray reply from a node that was merely slow. (A
+  // timeout of `init` needs none, because the malformed message is often the reply to `init` itself.) Second, a wrong
   // final read needs more time if the node has a timer, because a node that polls may still replace its stale value.
   const isSilent = found.kind === 'unanswered' && isTimeout(found);
   return !isSilent && showsMistake(found) && !maySettle(found);
