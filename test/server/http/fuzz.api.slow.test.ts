@@ -16,7 +16,10 @@ import { bySuite } from '../../support/suite.ts';
 
 const REQUESTS = bySuite({ test: 2000, soak: 20_000 });
 const SESSIONS_AT_ONCE = 8;
-/** This is shorter than all of the server's timeouts, so that they cannot hide a connection that is stuck. */
+/**
+ * A connection is stuck after two such silences. Together they are shorter than the server's timeouts, except the one
+ * for a request's head or a handshake, so the other timeouts cannot hide a stuck connection.
+ */
 const SILENCE_MS = 8000;
 const MAX_RSS_MB = 300;
 
@@ -64,7 +67,7 @@ class Session {
       socket.on('error', () => {});
       socket.on('close', () => resolve(answers));
       let heardBefore = -1;
-      socket.setTimeout(SILENCE_MS, () => {
+      socket.setTimeout(SILENCE_MS).on('timeout', () => {
         this.isStuck = socket.bytesRead === heardBefore;
         if (this.isStuck) return void socket.destroy();
         heardBefore = socket.bytesRead;
