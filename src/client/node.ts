@@ -20,13 +20,20 @@ export const nodeFetch: NonNullable<ClientOptions['fetch']> = (url, { method, he
       headers: Object.fromEntries(new Headers(headers)),
       signal: signal ?? undefined,
     };
-    const onResponse = (response: IncomingMessage): void => resolve(new NodeResponse(response));
+    // As with `fetch`, the system error goes into `cause`. The client checks its code to see whether a connection was
+    // made.
+    const fail = (cause: Error): void => reject(new TypeError('the request failed', { cause }));
+    // Node closes a request without an error if the other side switches protocols (status 101).
+    const onClose = (): void => fail(new Error('the connection was closed without a response'));
+    const onResponse = (response: IncomingMessage): void => {
+      // Every request closes in the end, and creating the two errors each time would cost a quarter more processor time.
+      sent.off('close', onClose);
+      resolve(new NodeResponse(response));
+    };
     const sent = url.startsWith('https:')
       ? secureRequest(url, { ...options, agent: secureAgent }, onResponse)
       : request(url, { ...options, agent }, onResponse);
-    // As with `fetch`, the system error goes into `cause`. The client checks its code to see whether a connection was
-    // made.
-    sent.on('error', (cause) => reject(new TypeError('the request failed', { cause })));
+    sent.on('error', fail).on('close', onClose);
     sent.end(body);
   });
 
