@@ -2,14 +2,15 @@
 import { systemClock } from '../runtime/system.ts';
 
 /**
- * A second SIGINT within this time is ignored. Under npm, one Ctrl-C arrives twice: from the terminal, and forwarded by
- * npm.
+ * A repeat of the first signal within this time is ignored. A terminal, systemd and GNU `timeout` signal a whole group
+ * of processes, so a program gets the signal twice if a parent such as npm forwards it too.
  */
-const SAME_CTRL_C_MS = 200;
+const SAME_SIGNAL_MS = 200;
 
 /**
- * Calls `stop` at the first SIGINT, SIGTERM or SIGHUP, and `giveUp` at any later one. By default, `giveUp` exits with
- * status 1. If `onHangUp` is passed, SIGHUP calls that instead and does not stop the program.
+ * Calls `stop` at the first SIGINT, SIGTERM or SIGHUP, and `giveUp` at any later one, except an immediate repeat. By
+ * default, `giveUp` exits with status 1. If `onHangUp` is passed, SIGHUP calls that instead and does not stop the
+ * program.
  */
 export function onStopSignal(
   stop: (signal: string) => void,
@@ -17,15 +18,15 @@ export function onStopSignal(
   onHangUp?: () => void,
 ): void {
   if (onHangUp !== undefined) process.on('SIGHUP', onHangUp);
-  let firstMs: number | undefined;
+  let first: { readonly signal: string; readonly timeMs: number } | undefined;
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     if (signal === 'SIGHUP' && onHangUp !== undefined) continue;
     process.on(signal, () => {
       const nowMs = systemClock.nowMs();
-      if (firstMs === undefined) {
-        firstMs = nowMs;
+      if (first === undefined) {
+        first = { signal, timeMs: nowMs };
         stop(signal);
-      } else if (signal !== 'SIGINT' || nowMs - firstMs > SAME_CTRL_C_MS) {
+      } else if (signal !== first.signal || nowMs - first.timeMs > SAME_SIGNAL_MS) {
         giveUp();
       }
     });

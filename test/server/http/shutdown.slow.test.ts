@@ -1,5 +1,6 @@
 /** Tests how a server shuts down after a signal. */
 import type { Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, test } from 'vitest';
 import { eventually } from '../../support/eventually.ts';
 import { Connection, ConnectionClosed, exchange, requestText } from '../../support/http/connection.ts';
@@ -110,6 +111,8 @@ describe.each(TRANSPORTS)('over %s', (transport) => {
     await exchange(address, requestText('GET', '/health', CLOSE));
     const exit = server.kill('SIGTERM');
     await eventually(async () => expect(await refuses(address)).toBe(true));
+    // A repeat within 200 ms would count as the same signal. The server has handled the first signal by now.
+    await sleep(250);
     void server.kill('SIGTERM');
     expect(await exit).toMatchObject({ status: 1 });
     expect((await (await server.restart({})).read('k')).value).toBe(5);
