@@ -6,7 +6,7 @@
  * backup writes it into an empty directory as segment 1. A server that starts there sees that the directory is a copy
  * and takes a new replica id, so the original server can keep running.
  */
-import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream';
 import { crc32, createGunzip } from 'node:zlib';
 import { partsOf } from '../../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
@@ -156,6 +156,8 @@ function asRestoreError(error: unknown): unknown {
   if (error instanceof CorruptFile)
     return new RestoreError(`the backup has changed since it was written: ${error.where}`);
   if (error instanceof DecodeError) return new RestoreError(`the backup cannot be read: ${error.message}`);
+  if (error instanceof Error && 'syscall' in error && error.syscall === 'read')
+    return new RestoreError(`the backup cannot be read: ${error.message}`);
   const isUnpacking = error instanceof Error && 'code' in error && String(error.code).startsWith('Z_');
   return isUnpacking ? new RestoreError(`the backup cannot be decompressed: ${error.message}`) : error;
 }
@@ -183,7 +185,8 @@ async function* asServed(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> 
   if (done === true) throw new RestoreError('the backup is empty');
   const all = followedBy(first, iterator);
   if (first.indexOf(GZIP) === 0) {
-    yield* asServed(Readable.from(all).pipe(createGunzip()));
+    // `pipeline` passes a read error on to the last stream, whose reader then throws it.
+    yield* asServed(pipeline(all, createGunzip(), () => {}));
     return;
   }
   const [, encoding] = MARKS.find(([mark]) => first.indexOf(mark) === 0) ?? [];

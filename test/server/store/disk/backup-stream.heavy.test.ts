@@ -247,6 +247,19 @@ describe('restoring a file that was saved by another tool', async () => {
     await expect(restoring).rejects.toThrow(RestoreError);
     await expect(restoring).rejects.toThrow(message);
   });
+
+  test.each([
+    ['plain', backup],
+    ['gzipped', gzipSync(backup)],
+  ])('reports a read error in the middle of a %s backup as such', async (_, bytes) => {
+    async function* failing(): AsyncGenerator<Buffer> {
+      yield bytes.subarray(0, 60);
+      throw Object.assign(new Error('EIO: i/o error, read'), { code: 'EIO', syscall: 'read' });
+    }
+    await expect(restoreBackup(failing(), new MemoryFiles())).rejects.toThrow(
+      new RestoreError('the backup cannot be read: EIO: i/o error, read'),
+    );
+  });
 });
 
 test('a backup has no idempotency record of an increment that came after it began, even if the key was used before', async () => {
