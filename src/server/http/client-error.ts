@@ -1,47 +1,67 @@
 /**
- * Answers requests that Node's HTTP parser rejects.
+ * Answers requests that reach no route: those that Node's HTTP parser rejects, those that arrive too slowly, and CONNECT.
  *
- * The response has the same form as any other error, and the connection is closed.
+ * The response has the same form as any other error, and the connection is closed afterwards. Node can report several
+ * errors for one connection, such as a timeout after a malformed request, and only the first of them is answered.
  */
 import { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { ApiError } from '../store/api-error.ts';
+import type { Boundary } from './boundary.ts';
 import type { Connections } from './connections.ts';
 import { errorReply } from './reply.ts';
 
-/**
- * Sends an error response on a connection, after any response that is already being written, and closes the connection.
- * An ApiError is sent unchanged, and an error from Node's parser is converted to an ApiError.
- */
-export function answerClientError(error: Error, socket: Duplex, connections: Connections): void {
-  // If the TLS handshake did not complete, we cannot send a response.
-  if (!(socket instanceof Socket && connections.has(socket))) {
-    socket.destroy();
-    return;
+export class ClientErrors {
+  readonly #connections: Connections;
+  readonly #boundary: Boundary;
+  /** The connections that have got their error response, or will get it after their pending response. */
+  readonly #answered = new WeakSet<Socket>();
+
+  constructor(connections: Connections, boundary: Boundary) {
+    this.#connections = connections;
+    this.#boundary = boundary;
   }
-  const code = 'code' in error ? error.code : undefined;
-  const { status, type, body, headers } = errorReply(error instanceof ApiError ? error : errorOf(code));
-  const all = {
-    'content-type': type,
-    'content-length': Buffer.byteLength(body),
-    ...headers,
-    connection: 'close',
-  };
-  const pending = connections.pending(socket);
-  connections.ignoreRest(socket);
-  if (code === 'ECONNRESET' || !socket.writable) {
-    socket.destroy();
-  } else if (pending === undefined) {
-    const response = new ServerResponse(new IncomingMessage(socket));
-    response.assignSocket(socket);
-    response.writeHead(status, all).end(body, () => socket.destroySoon());
-  } else if (pending.headersSent) {
-    pending.once('close', () => answerClientError(error, socket, connections));
-  } else {
-    // The parser failed in the body of the pending request, so the error becomes that request's response.
-    pending.writeHead(status, all);
-    pending.end(body);
+
+  /**
+   * Sends an error response on a connection, after any response that is already being written, and closes the
+   * connection. An ApiError is sent unchanged, and an error from Node's parser is converted to an ApiError.
+   */
+  answer(error: Error, socket: Duplex): void {
+    // If the TLS handshake did not complete, we cannot send a response.
+    if (!(socket instanceof Socket && this.#connections.has(socket))) {
+      socket.destroy();
+      return;
+    }
+    if (this.#answered.has(socket)) return;
+    this.#answered.add(socket);
+    // A client that has closed its sending side still gets the response.
+    this.#connections.ignoreRest(socket, () => {});
+    this.#send(error instanceof ApiError ? error : errorOf('code' in error ? error.code : undefined), socket);
+  }
+
+  #send(error: ApiError, socket: Socket): void {
+    const { status, type, body, headers } = errorReply(error);
+    const all = {
+      'content-type': type,
+      'content-length': Buffer.byteLength(body),
+      ...headers,
+      connection: 'close',
+    };
+    const pending = this.#connections.pending(socket);
+    if (!socket.writable) {
+      socket.destroy();
+    } else if (pending === undefined) {
+      const response = new ServerResponse(new IncomingMessage(socket));
+      response.assignSocket(socket);
+      response.writeHead(status, all).end(body, () => this.#boundary.run(socket, () => socket.destroySoon()));
+    } else if (pending.headersSent) {
+      pending.once('close', () => this.#boundary.run(socket, () => this.#send(error, socket)));
+    } else {
+      // The parser failed in the body of the pending request, so the error becomes that request's response.
+      pending.writeHead(status, all);
+      pending.end(body);
+    }
   }
 }
 

@@ -6,16 +6,17 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import type { Boundary } from './boundary.ts';
 import { Intake } from './intake.ts';
 
 export class Connections {
   readonly #intakes = new Map<Duplex, Intake>();
   /** Connections without a completed TLS handshake, by the client's address and port. */
   readonly #handshakes = new Map<string, Socket>();
-  readonly #afterThisTurn: (task: () => void) => void;
+  readonly #boundary: Boundary;
 
-  constructor(afterThisTurn: (task: () => void) => void) {
-    this.#afterThisTurn = afterThisTurn;
+  constructor(boundary: Boundary) {
+    this.#boundary = boundary;
   }
 
   /** Records a connection whose TLS handshake has begun, so that a stopping server can close it. */
@@ -31,8 +32,12 @@ export class Connections {
   }
 
   add(socket: Socket): void {
+    // An error of the socket itself, such as a reset or a TLS alert, closes the connection at once. Node leaves the
+    // socket open after a TLS error, although no write would ever finish. This listener runs before Node's own, so that
+    // `clientError` finds the socket closed. It also stays after CONNECT, when Node removes its own.
+    socket.prependListener('error', () => socket.destroy());
     this.#handshakes.delete(clientOf(socket));
-    this.#intakes.set(socket, new Intake(socket, this.#afterThisTurn));
+    this.#intakes.set(socket, new Intake(socket, this.#boundary));
     socket.on('close', () => this.#intakes.delete(socket));
   }
 
@@ -40,9 +45,9 @@ export class Connections {
     this.#intakes.get(request.socket)?.addRequest(request, response);
   }
 
-  /** Drops all later input of a connection. */
-  ignoreRest(socket: Duplex): void {
-    this.#intakes.get(socket)?.ignore();
+  /** Drops all later input of a connection. When that input ends, `onEnd` runs, which by default ends the output too. */
+  ignoreRest(socket: Duplex, onEnd: () => void = () => socket.end()): void {
+    this.#intakes.get(socket)?.ignore(onEnd);
   }
 
   /** Returns the response that a connection is waiting for, or undefined if it is idle. */

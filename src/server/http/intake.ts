@@ -8,12 +8,14 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
+import type { Boundary } from './boundary.ts';
 
 export class Intake {
   readonly #socket: Duplex;
-  readonly #afterThisTurn: (task: () => void) => void;
+  readonly #boundary: Boundary;
   readonly #parse: (bytes: Buffer) => void;
-  readonly #end: () => void;
+  /** Handles the end of the input. Node's HTTP server does that, unless the input is ignored. */
+  #end: () => void;
   readonly #emptyLine = new EmptyLine();
   /** The current request, until it has fully arrived and its response has been sent. */
   #request: IncomingMessage | undefined;
@@ -30,16 +32,13 @@ export class Intake {
   #isIgnored = false;
 
   /** Takes over the input of a connection that an HTTP server has just accepted. */
-  constructor(socket: Duplex, afterThisTurn: (task: () => void) => void) {
+  constructor(socket: Duplex, boundary: Boundary) {
     this.#socket = socket;
-    this.#afterThisTurn = afterThisTurn;
+    this.#boundary = boundary;
     this.#parse = takeOver(socket, 'data');
     this.#end = takeOver(socket, 'end');
-    socket.on('data', (bytes: Buffer) => this.#feed(bytes));
-    socket.on('end', () => {
-      this.#hasEnded = true;
-      if (!this.#isAnswering || this.#isOver) this.#passEnd();
-    });
+    socket.on('data', (bytes: Buffer) => boundary.run(socket, () => this.#feed(bytes)));
+    socket.on('end', () => boundary.run(socket, () => this.#inputEnded()));
   }
 
   /** The pending response, if any. */
@@ -53,12 +52,18 @@ export class Intake {
     this.#request = request;
     this.#response = response;
     this.#bodyBytes = length === undefined ? undefined : Number(length);
-    response.on('close', this.#answered);
+    response.on('close', () => this.#boundary.run(this.#socket, this.#answered));
   }
 
-  /** Drops all later input, but still notices when the client leaves. */
-  ignore(): void {
+  /**
+   * Drops all later input, and calls `onEnd` when the input ends. The parser does not see that end, because it would
+   * report an unfinished request as an error, and because after CONNECT it may already serve another connection. Only
+   * the first call has an effect.
+   */
+  ignore(onEnd: () => void): void {
+    if (this.#isIgnored) return;
     this.#isIgnored = true;
+    this.#end = onEnd;
     this.#socket.resume();
     this.#passEnd();
   }
@@ -107,8 +112,13 @@ export class Intake {
     if (!this.#isWaiting) return;
     this.#isWaiting = false;
     // Resuming in the next turn lets other connections go first.
-    this.#afterThisTurn(() => this.#socket.resume());
+    this.#boundary.runAfterThisTurn(this.#socket, () => this.#socket.resume());
   };
+
+  #inputEnded(): void {
+    this.#hasEnded = true;
+    if (!this.#isAnswering || this.#isOver) this.#passEnd();
+  }
 
   #passEnd(): void {
     if (!this.#hasEnded) return;

@@ -173,22 +173,22 @@ export const watch = route('GET /counters/watch', {
     },
     errors: ['starting', 'too_many_watchers', ...storeErrors.changesAfter],
   },
-  async handle(context, { request, response, query, grantNow }) {
+  async handle(context, { request, beginStream, query, grantNow }) {
     const checkPermission = (): void => checkReadAll(grantNow(), query.prefix);
     checkPermission();
     const { access, watchers } = context;
     const headers = { ...EVENT_STREAM, ...corsHeaders(access, request) };
     if (request.method === 'HEAD') {
-      response.writeHead(200, headers).end();
+      beginStream(headers)?.end();
       return undefined;
     }
     const { 'last-event-id': id } = request.headers;
     const lastEventId = typeof id === 'string' ? id : undefined;
     try {
-      await watchers.add(response, context.store, {
+      await watchers.add(context.store, {
         prefix: query.prefix,
         lastEventId,
-        headers,
+        begin: () => beginStream(headers),
         checkPermission,
       });
       return undefined;

@@ -41,10 +41,15 @@ export interface Context {
   readonly openApi: () => string;
 }
 
-/** A request that has been matched to a route and has passed the access checks, together with its response object. */
+/** A request that has been matched to a route and has passed the access checks. */
 export interface Exchange {
   readonly request: IncomingMessage;
-  readonly response: ServerResponse;
+  /**
+   * Sends the status 200 with these headers, and returns the response, to which the route then writes the body. Returns
+   * undefined if the request has already been answered, as it is at once if its body is malformed. A route has no other
+   * way to get the response, so it cannot answer a request a second time.
+   */
+  readonly beginStream: (headers: Reply['headers']) => ServerResponse | undefined;
   /** The counter's key from the path, still percent-encoded. Empty if the route has no key. */
   readonly segment: string;
   /** The query string, without the question mark. */
@@ -53,7 +58,7 @@ export interface Exchange {
   readonly grantNow: () => Grant;
 }
 
-/** What a handler receives: the request and response, plus the validated key, query and body. */
+/** What a handler receives: the request, plus the validated key, query and body. */
 interface Decoded<Query, Body> extends Exchange {
   /** The permissions that the request's token has at the moment when the handler is called. */
   readonly grant: Grant;
@@ -62,7 +67,7 @@ interface Decoded<Query, Body> extends Exchange {
   readonly body: Body;
 }
 
-/** The result of a handler: a reply to send, or undefined if the handler writes the response itself, as streams do. */
+/** The result of a handler: a reply to send, or undefined if the handler has called `beginStream`. */
 type Answer = Reply | undefined;
 
 interface Declaration<Query, Body> {
@@ -162,7 +167,7 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
     ...(body && { body }),
     method,
     path,
-    async answer(context, { request, response, segment, search, grantNow }) {
+    async answer(context, { request, beginStream, segment, search, grantNow }) {
       const key = hasKey ? keyFrom(segment) : '';
       const params = search === '' ? (withoutQuery ??= queryFrom('', query)) : queryFrom(search, query);
       const bytes = body && (await readBody(request, body.canBeForm, body.maxBytes?.(context)));
@@ -172,7 +177,7 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
         // List the properties explicitly. Copying them with the spread operator would cost microseconds per request.
         return handle(context, {
           request,
-          response,
+          beginStream,
           segment,
           search,
           grantNow,

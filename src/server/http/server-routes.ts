@@ -207,13 +207,13 @@ export const backup = route('GET /backup', {
     },
     errors: ['not_supported'],
   },
-  async handle({ store }, { request, response, grantNow }) {
+  async handle({ store }, { request, beginStream, grantNow }) {
     if (store.backup === undefined) {
       throw new ApiError('not_supported', 'this server stores its counters in etcd: back up etcd instead');
     }
-    response.writeHead(200, BACKUP);
-    if (request.method === 'HEAD') {
-      response.end();
+    const response = beginStream(BACKUP);
+    if (response === undefined || request.method === 'HEAD') {
+      response?.end();
       return undefined;
     }
     const whilePermitted = async function* (pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {

@@ -9,6 +9,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer, Server as TlsServer } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import type { TLSSocket } from 'node:tls';
 import { isLoopback } from '../cluster/address.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
@@ -18,12 +19,13 @@ import type { Store } from '../store/store.ts';
 import type { LifeState } from '../life.ts';
 import { type Access, admit, checkHost, checkOrigin, corsHeaders, preflightHeaders } from './access.ts';
 import { maxMergeBytesOf } from './body.ts';
-import { answerClientError } from './client-error.ts';
+import { Boundary } from './boundary.ts';
+import { ClientErrors } from './client-error.ts';
 import { peer } from './cluster-routes.ts';
 import { Connections } from './connections.ts';
 import type { Metrics } from './metrics.ts';
 import { errorReply, jsonReply, type Reply } from './reply.ts';
-import type { Context, Route } from './route.ts';
+import type { Context, Exchange, Route } from './route.ts';
 import { routeOf } from './routes.ts';
 import { authorityOf, type Target, targetFrom } from './target.ts';
 import { allowHalfClose } from './tls-ending.ts';
@@ -97,6 +99,7 @@ export interface Served {
 export class HttpServer {
   readonly #options: ServerOptions;
   readonly #server: Server;
+  readonly #boundary: Boundary;
   readonly #connections: Connections;
   readonly #turns: Turns;
   readonly #context: Context;
@@ -109,7 +112,8 @@ export class HttpServer {
   constructor(options: ServerOptions) {
     this.#options = options;
     const { timeouts } = options;
-    this.#connections = new Connections(options.afterThisTurn);
+    this.#boundary = new Boundary(options);
+    this.#connections = new Connections(this.#boundary);
     this.#turns = new Turns(options.clock, options.afterThisTurn);
     const settings = {
       maxHeaderSize: MAX_HEAD_BYTES,
@@ -120,40 +124,15 @@ export class HttpServer {
       // Node's own response to a missing Host header has no JSON error in its body, so target.ts checks the header.
       requireHostHeader: false,
     };
-    const onRequest = (request: IncomingMessage, response: ServerResponse): void =>
-      void this.#handle(request, response).catch(options.onError);
     const { tls } = options;
     this.#server =
       tls === undefined
-        ? createServer(settings, onRequest)
-        : createTlsServer(
-            { ...settings, ...ownCertificate(tls), handshakeTimeout: timeouts.headMs },
-            onRequest,
-          );
+        ? createServer(settings)
+        : createTlsServer({ ...settings, ...ownCertificate(tls), handshakeTimeout: timeouts.headMs });
     this.#server.maxConnections = options.maxConnections;
     // Without this timeout, a client that never reads its response would keep its connection forever.
     this.#server.timeout = timeouts.stallMs;
-    this.#server.on('connection', (socket: Socket) => {
-      options.metrics.connection(socket);
-      this.#turns.accepted();
-      if (tls === undefined) this.#connections.add(socket);
-      else this.#connections.addHandshake(socket);
-    });
-    this.#server.on('secureConnection', (socket: Socket) => {
-      // `add` holds back existing `end` listeners until the response is sent, so `allowHalfClose` must come after it.
-      this.#connections.add(socket);
-      allowHalfClose(socket, options.afterThisTurn);
-    });
-    this.#server.on('clientError', (error, socket) => answerClientError(error, socket, this.#connections));
-    this.#server.on('connect', (_: IncomingMessage, socket: Duplex) => {
-      // Node removes its own error listener before this event. Without a listener, a reset would end the process.
-      socket.on('error', () => socket.destroy());
-      answerClientError(NO_TUNNEL, socket, this.#connections);
-    });
-    this.#server.on('checkExpectation', (request: IncomingMessage, response: ServerResponse) => {
-      this.#connections.addRequest(request, response);
-      this.#send(request, response, errorReply(UNMET));
-    });
+    this.#addListeners();
     const { access, metrics, page, openApi, clock, maxWatchers, maxNodes, bootId } = options;
     const serving = (): HttpServer => this;
     this.#context = {
@@ -222,11 +201,51 @@ export class HttpServer {
     });
   }
 
+  /** Listens for the events of connections. Every listener must do its work inside the boundary. */
+  #addListeners(): void {
+    const [server, boundary, connections] = [this.#server, this.#boundary, this.#connections];
+    const { metrics, tls } = this.#options;
+    const clientErrors = new ClientErrors(connections, boundary);
+    server.on('connection', (socket: Socket) =>
+      boundary.run(socket, () => {
+        metrics.connection(socket);
+        this.#turns.accepted();
+        if (tls === undefined) connections.add(socket);
+        else connections.addHandshake(socket);
+      }),
+    );
+    server.on('secureConnection', (socket: TLSSocket) =>
+      boundary.run(socket, () => {
+        // A client that starts a second handshake, and never finishes it, would block every write to its connection.
+        socket.disableRenegotiation();
+        // `add` holds back existing `end` listeners until the response is sent, so `allowHalfClose` must come after it.
+        connections.add(socket);
+        allowHalfClose(socket, boundary);
+      }),
+    );
+    server.on('clientError', (error, socket) =>
+      boundary.run(socket, () => clientErrors.answer(error, socket)),
+    );
+    server.on('connect', (_: IncomingMessage, socket: Duplex) =>
+      boundary.run(socket, () => clientErrors.answer(NO_TUNNEL, socket)),
+    );
+    server.on('checkExpectation', (request: IncomingMessage, response: ServerResponse) =>
+      boundary.run(request.socket, () => {
+        connections.addRequest(request, response);
+        this.#send(request, response, errorReply(UNMET));
+      }),
+    );
+    server.on('request', (request: IncomingMessage, response: ServerResponse) => {
+      const { socket } = request;
+      this.#handle(request, response).catch((error: unknown) => boundary.fail(socket, error));
+    });
+  }
+
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { clock, metrics, onRequest } = this.#options;
     const startMs = clock.nowMs();
     this.#connections.addRequest(request, response);
-    const { method = '', url = '' } = request;
+    const { method = '', url = '', socket } = request;
     const target = targetFrom(url);
     const { path } = target;
     const found = routeOf(path);
@@ -239,7 +258,7 @@ export class HttpServer {
     if (reply !== undefined && !response.headersSent) this.#send(request, response, reply);
     if (!response.headersSent) return;
     // A stream ends with its connection, so no later request on it can be answered.
-    if (!response.writableEnded) this.#connections.ignoreRest(request.socket);
+    if (!response.writableEnded) this.#connections.ignoreRest(socket);
     const durationMs = clock.nowMs() - startMs;
     metrics.request(found?.route.name ?? 'none', method, response.statusCode, durationMs);
     onRequest(method, path, response.statusCode, durationMs);
@@ -283,8 +302,16 @@ export class HttpServer {
     }
     // The getter throws an ApiError if the store or the cluster that the route needs is not available.
     if (route.needs !== undefined) void this.#context[route.needs];
-    const exchange = { request, response, segment, search: query, grantNow };
-    return route.answer(this.#context, exchange);
+    const beginStream: Exchange['beginStream'] = (headers) => this.#beginStream(response, headers);
+    return route.answer(this.#context, { request, beginStream, segment, search: query, grantNow });
+  }
+
+  #beginStream(response: ServerResponse, headers: Reply['headers']): ServerResponse | undefined {
+    if (response.headersSent) return undefined;
+    const { socket } = response.req;
+    // Node reports a write after the end of a response as an event, which would end the process without a listener.
+    response.on('error', (error) => this.#boundary.fail(socket, error));
+    return response.writeHead(200, headers);
   }
 
   #replyTo(error: unknown, request: IncomingMessage): Reply | undefined {

@@ -12,15 +12,17 @@
  * the unread request of a client that sends an increment and leaves.
  */
 import type { Socket } from 'node:net';
+import type { Boundary } from './boundary.ts';
 
 /** Keeps a connection open after a half-close, but not after a reset. Call this when the handshake has finished. */
-export function allowHalfClose(socket: Socket, afterThisTurn: (task: () => void) => void): void {
+export function allowHalfClose(socket: Socket, boundary: Boundary): void {
   socket.allowHalfOpen = true;
   const closeIfReset = (): void => {
     if ((socket.readableEnded || socket.isPaused()) && isDisconnected(socket)) socket.destroy();
   };
   // Node can emit these events before it has tried to write its own messages.
-  for (const event of ['end', 'pause']) socket.on(event, () => afterThisTurn(closeIfReset));
+  for (const event of ['end', 'pause'])
+    socket.on(event, () => boundary.runAfterThisTurn(socket, closeIfReset));
 }
 
 interface SocketWithHandle extends Socket {

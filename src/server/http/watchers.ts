@@ -59,8 +59,8 @@ interface Watch {
   readonly prefix: string;
   /** The `Last-Event-ID` header of a client that is reconnecting, or undefined for a new client. */
   readonly lastEventId: string | undefined;
-  /** The HTTP headers to send at the start of the stream. */
-  readonly headers: Readonly<Record<string, string>>;
+  /** Sends the headers of the stream, and returns its response, or undefined if the request has had another answer. */
+  readonly begin: () => ServerResponse | undefined;
   /**
    * Throws if the client's token has lost its permission. It is called before each write, and an error ends the stream.
    */
@@ -85,8 +85,6 @@ interface Watcher {
   readonly checkPermission: (() => void) | undefined;
   /** The sequence number up to which the client has been sent all changes, or undefined if it needs a `reset` event. */
   position: number | undefined;
-  /** Whether the response's headers have been written. */
-  hasBegun: boolean;
   /** The last time at which the connection's send buffer had room. Used to detect a client that has stopped reading. */
   drainedMs: number;
   /** The last time at which a round served this client, even if there was nothing to send. */
@@ -97,6 +95,8 @@ interface Watcher {
 export class Watchers {
   readonly #options: WatchersOptions;
   readonly #watchers = new Set<Watcher>();
+  /** The number of clients that wait for their first events. They count towards `maxWatchers` too. */
+  #starting = 0;
   #store: WatchedStore | undefined;
   #timer: Timer | undefined;
   #isClosed = false;
@@ -106,45 +106,44 @@ export class Watchers {
   }
 
   get size(): number {
-    return this.#watchers.size;
+    return this.#watchers.size + this.#starting;
   }
 
   /**
    * Starts an event stream, and resolves once its headers are written. The stream continues until the client
    * disconnects. Rejects with an ApiError if there are too many watchers, or if the store cannot report changes.
    */
-  async add(response: ServerResponse, store: WatchedStore, watch: Watch): Promise<void> {
+  async add(store: WatchedStore, watch: Watch): Promise<void> {
     const { clock, maxWatchers } = this.#options;
-    if (this.#watchers.size >= maxWatchers) {
+    if (this.size >= maxWatchers) {
       throw new ApiError(
         'too_many_watchers',
         `the server has reached its limit of ${maxWatchers} event streams; try again later, or raise --max-watchers`,
       );
     }
     this.#store = store;
-    const nowMs = clock.nowMs();
     const { prefix, checkPermission } = watch;
     const position = this.#positionFrom(watch.lastEventId);
+    this.#starting++;
+    let events: Events;
+    try {
+      events = await this.#eventsAfter(store, position, prefix);
+    } finally {
+      this.#starting--;
+    }
+    const response = watch.begin();
+    if (response === undefined) return;
+    const nowMs = clock.nowMs();
     const watcher: Watcher = {
       response,
       prefix,
       checkPermission,
       position,
-      hasBegun: false,
       drainedMs: nowMs,
       servedMs: nowMs,
       sentMs: nowMs,
     };
     this.#watchers.add(watcher);
-    let events: Events;
-    try {
-      events = await this.#eventsAfter(store, position, prefix);
-    } catch (error) {
-      this.#watchers.delete(watcher);
-      throw error;
-    }
-    watcher.hasBegun = true;
-    response.writeHead(200, watch.headers);
     response.write(`retry: 1000\n\n`);
     this.#send(watcher, events);
     if (this.#isClosed) endStream(response);
@@ -156,9 +155,7 @@ export class Watchers {
     this.#isClosed = true;
     this.#timer?.cancel();
     this.#timer = undefined;
-    for (const { response, hasBegun } of this.#watchers) {
-      if (hasBegun) endStream(response);
-    }
+    for (const { response } of this.#watchers) endStream(response);
   }
 
   readonly #tick = (): void => {
@@ -187,13 +184,15 @@ export class Watchers {
     for (const watcher of inTurn) {
       if (writtenBytes > MAX_WRITTEN_BYTES || workMs > MAX_WORK_MS) return;
       if (watcher.response.req.socket.destroyed) this.#watchers.delete(watcher);
-      else if (watcher.hasBegun && this.#canTakeMore(watcher)) {
+      else if (this.#canTakeMore(watcher)) {
         if (clock.nowMs() - watcher.servedMs > LATE_MS) watcher.position = undefined;
         const { position, prefix } = watcher;
         let events = shared.get(`${position} ${prefix}`);
         if (events === undefined) {
           if (encodedBytes > MAX_ENCODED_BYTES) continue;
           events = await this.#eventsAfter(store, position, prefix, texts);
+          // The server may have begun to stop in the meantime, which has ended every stream.
+          if (this.#isClosed) return;
           shared.set(`${position} ${prefix}`, events);
           encodedBytes += events.bytes.length;
         }

@@ -6,7 +6,12 @@ import { connect as connectTls } from 'node:tls';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Connection, exchange, requestText } from '../../support/http/connection.ts';
 import { eventually, until } from '../../support/eventually.ts';
-import { openHttpServer, openStore } from '../../support/http/http-server.ts';
+import {
+  NO_TIMEOUTS,
+  expectAllFreed,
+  metricsAt,
+  serveInProcess,
+} from '../../support/http/serve-in-process.ts';
 import { lastResponse, errorOf } from '../../support/http/api-error.ts';
 import {
   type Address,
@@ -15,14 +20,11 @@ import {
   connected,
   openSocket,
   reset,
-  tlsFor,
 } from '../../support/http/transport.ts';
 
 const sockets: Socket[] = [];
-const closing: (() => Promise<void>)[] = [];
-afterEach(async () => {
+afterEach(() => {
   for (const socket of sockets.splice(0)) socket.destroy();
-  for (const close of closing.splice(0)) await close();
 });
 
 const asked = async (address: Address, ...pieces: (string | Buffer)[]): Promise<string> =>
@@ -42,19 +44,6 @@ function holdOpen(address: Address, text: string): Socket {
   return socket;
 }
 
-/** Timeouts that are longer than any test, so that they cannot close a connection that the server has overlooked. */
-const NO_TIMEOUTS = { headMs: 600_000, requestMs: 600_000, idleMs: 600_000, stallMs: 600_000 };
-
-const metricsAt = async (address: Address): Promise<string> =>
-  lastResponse(await exchange(address, requestText('GET', '/metrics', { connection: 'close' }))).body;
-
-/** Waits until the server has no watcher, and no connection other than the one that asks for the metrics. */
-const expectAllFreed = (address: Address): Promise<void> =>
-  eventually(async () => {
-    const gauges = (await metricsAt(address)).match(/^g_counter_(?:connections|watchers) .*/gm);
-    expect(gauges?.toSorted()).toEqual(['g_counter_connections 1', 'g_counter_watchers 0']);
-  });
-
 /** Resolves with the first message of a TLS client. */
 function clientHello(transport: Transport): Promise<Buffer> {
   const maxVersion = transport === 'TCP' ? undefined : transport;
@@ -64,19 +53,7 @@ function clientHello(transport: Transport): Promise<Buffer> {
 }
 
 describe.each(TRANSPORTS)('over %s', (transport) => {
-  /** Starts an HTTP server with a store, in this process. */
-  async function startServer(...[timeouts, options]: Parameters<typeof openHttpServer>) {
-    const [{ server, port, errors }, store] = await Promise.all([
-      openHttpServer(timeouts, { ...options, tls: tlsFor(transport) }),
-      openStore(),
-    ]);
-    server.serve({ store, cluster: undefined, state: 'serving' });
-    closing.push(
-      () => server.close(),
-      () => store.close(),
-    );
-    return { server, errors, address: { port, transport } };
-  }
+  const startServer = serveInProcess.bind(undefined, transport);
 
   describe('a client that half-closes its connection at once', () => {
     async function responsesTo(text: string): Promise<string> {

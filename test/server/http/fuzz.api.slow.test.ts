@@ -1,15 +1,28 @@
 /**
  * Fuzzes a real server with random and malformed requests, mixed with valid increments of one counter, `MODEL`. The
- * soak suite sends ten times as many requests.
+ * soak suite sends ten times as many requests. Over TLS, some callers also break the TLS protocol before they leave,
+ * because a correct TLS library never causes the errors that Node reports for a connection that is still open.
  */
 import { readFileSync } from 'node:fs';
+import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { expect, test } from 'vitest';
 import type { Random } from '../../../src/common/runtime/random.ts';
 import { below, streams } from '../../../src/common/sim/random.ts';
 import { MODEL, modelRequest, orderlyRequest, unrulyRequest } from './random-requests.ts';
 import { lastResponse } from '../../support/http/api-error.ts';
 import { exchange, requestText } from '../../support/http/connection.ts';
-import { type Address, TRANSPORTS, connected, flagsFor, openSocket } from '../../support/http/transport.ts';
+import {
+  type Address,
+  type Transport,
+  TRANSPORTS,
+  closeTcp,
+  connected,
+  flagsFor,
+  openSocket,
+  sendAlert,
+  sendCorruptRecord,
+} from '../../support/http/transport.ts';
 import { counterFrom } from '../../support/json.ts';
 import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { bySuite } from '../../support/suite.ts';
@@ -21,6 +34,7 @@ const SESSIONS_AT_ONCE = 8;
  * for a request's head or a handshake, so the other timeouts cannot hide a stuck connection.
  */
 const SILENCE_MS = 8000;
+const PAUSE_MS = 30;
 const MAX_RSS_MB = 300;
 
 /** A random series of requests on one connection. */
@@ -38,10 +52,15 @@ class Session {
   constructor(random: Random) {
     this.#random = random;
     this.isOrderly = below(random, 2) === 0;
-    for (let requests = 1 + below(random, 40); requests > 0; requests--) this.texts.push(this.#request());
+    // A long unruly session nearly always ends at a malformed request, before it can leave in the middle of one.
+    const most = !this.isOrderly && below(random, 2) === 0 ? 2 : 40;
+    for (let requests = 1 + below(random, most); requests > 0; requests--) this.texts.push(this.#request());
     if (this.isOrderly) {
       this.increments++;
       this.texts.push(modelRequest(random, { connection: 'close' }));
+    } else if (below(random, 2) === 0) {
+      const unfinished = requestText('GET', '/health');
+      this.texts.push(unfinished.slice(0, below(random, unfinished.length)));
     }
   }
 
@@ -58,10 +77,12 @@ class Session {
    * Sends the requests in random pieces, and resolves with the responses. `isAnswered` sends a request on another
    * connection, to distinguish a stuck connection from a slow server.
    */
-  run(address: Address, isAnswered: () => Promise<unknown>): Promise<string> {
+  run(address: Address & { transport: Transport }, isAnswered: () => Promise<unknown>): Promise<string> {
     const random = this.#random;
     return new Promise((resolve) => {
-      const socket = openSocket(address);
+      const breaches = this.isOrderly ? [] : BREACHES[address.transport];
+      const breach = breaches[below(random, 2 * breaches.length)];
+      const socket = openSocket(address, { canAlert: breach === sendAlert });
       let answers = '';
       socket.on('data', (chunk) => (answers += chunk.toString('latin1')));
       socket.on('error', () => {});
@@ -83,16 +104,38 @@ class Session {
         if (piece < pieces) {
           if (isWritten) setImmediate(sendPiece, piece + 1);
           else socket.once('drain', () => sendPiece(piece + 1));
-        } else if (!this.isOrderly) {
-          // A half-close need not end an event stream, so a session that may have one destroys its socket instead.
-          if (below(random, 2) === 0 && !this.texts.some(isWatching)) socket.end();
-          else socket.write('', () => socket.destroy());
-        }
+        } else if (!this.isOrderly) this.#leave(socket, breach);
       };
       void connected(socket).then(() => sendPiece(1));
     });
   }
+
+  #leave(socket: Socket, breach: Breach | undefined): void {
+    if (breach !== undefined) {
+      // The pauses let the server answer the earlier requests, and read the breach before the connection closes.
+      setTimeout(() => {
+        breach(socket);
+        setTimeout(closeTcp, PAUSE_MS, socket);
+      }, PAUSE_MS);
+    } else if (below(this.#random, 2) === 0 && !this.texts.some(isWatching)) {
+      // A half-close need not end an event stream, so a session that may have one destroys its socket instead.
+      socket.end();
+    } else socket.write('', () => socket.destroy());
+  }
 }
+
+type Breach = (socket: Socket) => void;
+
+function renegotiate(socket: Socket): void {
+  if (socket instanceof TLSSocket) socket.renegotiate({}, () => {});
+}
+
+/** The ways in which half of the unruly callers break the TLS protocol before they leave. */
+const BREACHES: Readonly<Record<Transport, readonly Breach[]>> = {
+  TCP: [],
+  'TLSv1.2': [sendAlert, sendCorruptRecord, renegotiate],
+  'TLSv1.3': [sendAlert, sendCorruptRecord],
+};
 
 const isWatching = (text: string): boolean => text.startsWith('GET /counters/watch');
 

@@ -3,6 +3,7 @@ import { type IncomingMessage, type Server, type ServerResponse, createServer } 
 import { Duplex } from 'node:stream';
 import * as fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
+import { Boundary } from '../../../src/server/http/boundary.ts';
 import { Connections } from '../../../src/server/http/connections.ts';
 import { afterThisTurn } from '../../../src/common/runtime/system.ts';
 import { requestText } from '../../support/http/connection.ts';
@@ -51,7 +52,9 @@ function open(answer: (exchange: Exchange) => void): {
   connections: Connections;
 } {
   const begun: Exchange[] = [];
-  const connections = new Connections(afterThisTurn);
+  const connections = new Connections(
+    new Boundary({ afterThisTurn, onError: (error) => expect.unreachable(String(error)) }),
+  );
   const server = createServer((request, response) => {
     const exchange = { request, response, body: '' };
     begun.push(exchange);

@@ -48,7 +48,7 @@ async function watch(prefix = ''): Promise<ServerResponse> {
       return changesAfter('n', counters, position, wanted, limit);
     },
   };
-  await watchers.add(response, store, { prefix, lastEventId: undefined, headers: {} });
+  await watchers.add(store, { prefix, lastEventId: undefined, begin: () => response.writeHead(200) });
   return response;
 }
 
@@ -182,4 +182,26 @@ test('a watcher that was too slow to be served for five seconds gets a reset eve
   const told = drain(slow);
   expect(told).toContain('event: reset');
   expect(told).not.toContain('"key":"k"');
+});
+
+test('a stream gets no event after the stop has ended it, even if the store answers only then', async () => {
+  const response = new ServerResponse(new IncomingMessage(new Socket()));
+  const errors: unknown[] = [];
+  response.on('error', (error) => errors.push(error));
+  const store = {
+    changesAfter: async (position: number | undefined, prefix: string, limit: number) => {
+      if (response.headersSent) watchers.close();
+      return changesAfter('n', counters, position, prefix, limit);
+    },
+  };
+  await watchers.add(store, { prefix: '', lastEventId: undefined, begin: () => response.writeHead(200) });
+  change('k', 1);
+  await pass(200);
+  await new Promise((resolve) => setImmediate(resolve));
+  expect({ isEnded: response.writableEnded, errors }).toEqual({ isEnded: true, errors: [] });
+});
+
+test('clients that still wait for the store count towards the limit on watchers', async () => {
+  const results = await Promise.allSettled(Array.from({ length: 101 }, () => watch()));
+  expect(results.filter(({ status }) => status === 'fulfilled')).toHaveLength(100);
 });
