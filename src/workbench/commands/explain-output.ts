@@ -2,6 +2,7 @@
 import { wrap } from '../../common/runtime/fold.ts';
 import { replaceControls } from '../../common/runtime/quoting.ts';
 import { nodeNames } from '../../common/sim/network.ts';
+import type { Cause } from '../causes/causes.ts';
 import { adviceOnAnomalies } from '../causes/general-advice.ts';
 import { hasExitedAtStartup } from '../causes/silence.ts';
 import { exitReason } from '../causes/stderr.ts';
@@ -15,6 +16,7 @@ import {
   commandToExplain,
   commandToTest,
   diagramOf,
+  quotesProblem,
   reached,
   smallestLines,
   smallestRun,
@@ -142,9 +144,16 @@ function headingOf(explained: NamedResult): string {
 function warningOn(run: Diagnosed): string {
   const { cause, level } = run;
   // For a protocol violation, the problem and the evidence are the same sentence.
-  const evidence = cause === undefined || level === 'protocol' ? '' : ` ${cause.evidence}`;
-  return `${labelOf(run)}: ${oneLineProblem(run, evidence)}.${evidence}${cause === undefined ? '' : ` (${cause.id})`}`;
+  const text =
+    cause === undefined || level === 'protocol' ? `${oneLineProblem(run)}.` : withEvidence(run, cause);
+  return `${labelOf(run)}: ${text}${cause === undefined ? '' : ` (${cause.id})`}`;
 }
+
+/** Returns the problem followed by the evidence for its cause, or only the evidence if that quotes the problem. */
+const withEvidence = (run: Diagnosed, cause: Cause): string =>
+  quotesProblem(cause, run.problem)
+    ? cause.evidence
+    : `${oneLineProblem(run, cause.evidence)}. ${cause.evidence}`;
 
 /**
  * Returns the problem as one sentence without a full stop. A stack trace is replaced by its most informative line, unless
@@ -321,8 +330,9 @@ export function asSvg(all: readonly NamedResult[]): string {
   const exits = all.flatMap((each) => otherExitInShort(each, run)).map((exit) => `Warning: ${exit}.`);
   if (run === undefined)
     return standalone({ ...smallestPicture([]), title: 'No small run fails', note: exits.join(' ') });
-  const why = run.cause === undefined || run.cause.evidence === run.problem ? '' : `. ${run.cause.evidence}`;
-  const problem = oneLineProblem(run, why) + why;
+  const { cause } = run;
+  const problem =
+    cause === undefined || cause.evidence === run.problem ? oneLineProblem(run) : withEvidence(run, cause);
   const note = exits.length === 0 ? problem : [problem.replace(/\.?$/, '.'), ...exits].join(' ');
   return standalone({ ...smallestPicture(diagramOf(run)), note });
 }

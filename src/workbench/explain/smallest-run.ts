@@ -60,6 +60,10 @@ function commandFor(
   return `${NAME} ${commandLine(words)}`;
 }
 
+/** Whether a cause already quotes the problem, as it does for a protocol violation, so that the problem can be left out. */
+export const quotesProblem = (cause: Cause | undefined, problem: string): boolean =>
+  cause?.evidence.includes(problem.slice(0, TEXT_LENGTH)) === true;
+
 /** Returns the lines that show what happened in a failed run, why it happened, and what to change. */
 export const smallestLines = (
   { story, problem, advice, command }: SmallestRun,
@@ -67,8 +71,7 @@ export const smallestLines = (
   reach: Reach,
 ): string[] => [
   ...(story.length === 0 ? [] : [...story.map((line) => `  ${line}`), '']),
-  // Leave out the problem if the cause already quotes it, as it does for a protocol violation.
-  ...(cause?.evidence.includes(problem.slice(0, TEXT_LENGTH)) ? [] : problemLines(problem)),
+  ...(quotesProblem(cause, problem) ? [] : problemLines(problem)),
   ...(cause === undefined
     ? []
     : [...wrap(`Why: ${cause.evidence}`), ...wrap(`Try: ${cause.remedy}`), ...moreLines(cause, reach)]),

@@ -1,7 +1,6 @@
 /** Tests that `explain` reports what it saw, also if that does not decide the verdict, and claims nothing else. */
 import assert from 'node:assert';
 import { describe, expect, test } from 'vitest';
-import { pause } from '../../../src/common/runtime/clock.ts';
 import {
   asJson,
   asJUnit,
@@ -11,6 +10,7 @@ import {
   render,
 } from '../../../src/workbench/commands/explain-output.ts';
 import { atLevel } from '../../../src/workbench/explain/counterexample.ts';
+import { pause } from '../../../src/common/runtime/clock.ts';
 import { explain } from '../../../src/workbench/explain/explain.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { planFrom } from '../../../src/workbench/run/plan.ts';
@@ -262,4 +262,29 @@ test.each([
   expect(textOf({ ...result, counterexamples: [warning] })).toContain(
     `It fails with ${excess} the course uses`,
   );
+});
+
+test('a warning about a reply that a lost message has made late describes that reply once', async () => {
+  const repeatsAfter5s: Node = ({ node, others, clock, ask }) => {
+    let total = 0;
+    const patiently: typeof ask = async (dest, body) =>
+      (await ask(dest, body)) ?? pause(clock, 4850).then(() => ask(dest, body));
+    return async ({ type, delta }) => {
+      total += Number(delta ?? 0);
+      await patiently('lin-kv', { type: 'write', key: node, value: total });
+      if (type === 'add') return { type: 'add_ok' };
+      const replies = await Promise.all(others.map((key) => patiently('lin-kv', { type: 'read', key })));
+      return {
+        type: 'read_ok',
+        value: replies.reduce((sum, reply) => sum + Number(reply?.['value'] ?? 0), total),
+      };
+    };
+  };
+  const result = await judged(hosted(repeatsAfter5s), ['4']);
+  const late = {
+    ...result,
+    counterexamples: result.counterexamples.filter(({ cause }) => cause?.id === 'answers-late'),
+  };
+  expect(result.verdict).toBe('right');
+  for (const output of [textOf(late), asSvg([late])]) expect(output.match(/replied/g)).toHaveLength(1);
 });
