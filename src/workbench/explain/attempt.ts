@@ -244,16 +244,17 @@ export async function inLockstep(
   settles = hasFinalReads(level, context),
 ): Promise<Attempt> {
   const { challenge, settleMs = SETTLE_MS } = context;
+  const isShrinking = context.shrinksFor === 'example';
   const trace = await playStepped(plan, {
     ...context,
+    isShrinking,
     cluster: challenge,
     storeModel,
     settleMs: settles ? settleMs : undefined,
     timeoutMs: hasShortTimeout(plan, context) ? FIRST_TIMEOUT_MS : undefined,
     answerToRecheck: (soFar): Operation | undefined => {
       const found = counterexampleIn(soFar, challenge, level);
-      if (found === undefined || !policy.canRecheckInPlace(found, context.shrinksFor === 'example'))
-        return undefined;
+      if (found === undefined || !policy.canRecheckInPlace(found, isShrinking)) return undefined;
       context.onSuspected?.(found);
       return found.operation;
     },

@@ -200,7 +200,7 @@ export function isCertain(found: Counterexample): boolean {
   const { trace } = found;
   // Lockstep rounds timers up, so a node that sleeps for 4.8 s is late there, although it is in time under Maelstrom.
   if (endsInLateReply(trace) && !trace.isRealTime && hasSetTimers(trace)) return false;
-  // A node that reads stale values and also has a timer, such as a heartbeat, gave the same answer after it had fired.
+  // A node that reads stale values and also has a timer, such as a heartbeat, has kept its answer for long enough.
   if (trace.hasLasted) return true;
   // A node that keeps its count only in memory has nowhere to get it back from.
   if (facts.wasKilledBeforeSharing(trace)) return true;
@@ -226,9 +226,9 @@ export function isCertain(found: Counterexample): boolean {
 }
 
 /**
- * Whether it is enough to ask the node again later in the same run. If its answer is still the same after two of its
- * timer intervals, the problem counts as proven. This shortcut is only safe if the messages already show a mistake, or
- * if the program has already failed.
+ * Whether it is enough to ask the node again later in the same run. If its answer is still the same after it has had
+ * the chance to correct it (see planned-run.ts), the problem counts as proven. This shortcut is only safe if the
+ * messages already show a mistake, or if the program has already failed.
  */
 export const canRecheckInPlace = (found: Counterexample, isShrinking: boolean): boolean =>
   maySettle(found) && (isShrinking || showsMistake(found));

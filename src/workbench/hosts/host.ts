@@ -112,8 +112,8 @@ export interface Hosting extends Partial<Timers> {
   readonly realClock?: Clock;
   readonly hasTimers: boolean;
   /**
-   * The longest periodic timer that a node has set, such as its gossip interval. Timeouts for requests do not count.
-   * Only lockstep can observe this.
+   * The longest wait for a periodic timer that a node has shown, or 0 if there was none. Timeouts for requests do not
+   * count. A node with several timers only shows the gaps between them. Only lockstep can observe this.
    */
   readonly intervalMs?: number;
   /**

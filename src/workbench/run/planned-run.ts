@@ -11,6 +11,7 @@ import { nodeNames } from '../../common/sim/network.ts';
 import { ProcessClock } from '../../common/sim/process-clock.ts';
 import { streams } from '../../common/sim/random.ts';
 import { VirtualClock } from '../../common/sim/virtual-clock.ts';
+import { isService } from '../hosts/addresses.ts';
 import {
   FULL_SETTLE_MS,
   type Hosting,
@@ -73,10 +74,10 @@ export const WAIT_MS = 1000;
  */
 export const REST_STEP_MS = 10_000;
 /**
- * An answer counts as permanent if it is unchanged after this time, or after two of the program's timer intervals if
- * that is longer.
+ * A node is asked again for a suspect answer after this time, or after two of the program's timer intervals if that is
+ * longer.
  */
-const LASTING_MS = 2000;
+const RECHECK_MS = 2000;
 
 /**
  * The seed of the random choices of `seq-kv`. It is fixed, so that a verdict is repeatable, and so its first draws must
@@ -95,7 +96,7 @@ export interface PlanTrace extends Trace, Timers {
   readonly isFlooded: boolean;
   /** Whether all nodes answered init. */
   readonly hasStarted: boolean;
-  /** Whether a suspect final answer was still the same when the node was asked again later. */
+  /** Whether a suspect final answer was still the same after the node had had the chance to correct it. */
   readonly hasLasted: boolean;
 }
 
@@ -122,6 +123,11 @@ export interface PlanOptions {
    * asks that node again, which sets `hasLasted` but adds nothing else to the trace.
    */
   readonly answerToRecheck?: (trace: PlanTrace) => Operation | undefined;
+  /**
+   * Whether the program has already failed, and the run only looks for a smaller example. A suspect answer is then only
+   * checked once more, because `settleMs` already covers the timers for which earlier plans had to wait.
+   */
+  readonly isShrinking?: boolean;
   /**
    * Returns whether the trace of a long run shows a problem so far. During the load, true ends the load. After the
    * final reads, true gives the nodes more time to settle before they are read again.
@@ -501,11 +507,34 @@ class PlannedRun {
     const trace = this.#trace(undefined);
     const answer = this.#options.answerToRecheck?.(trace);
     if (answer === undefined) return;
-    const ms = Math.min(FULL_SETTLE_MS, Math.max(LASTING_MS, 2 * (this.#hosting.intervalMs ?? Infinity)));
-    // An unchanged answer fails the program at once, so it must not be the result of a few unlucky polls.
-    await this.#settle(ms, { catchesUp: true });
-    const again = await this.#ask(answer.node, answer.f, answer.fields, true);
-    this.#finalTrace = { ...trace, hasLasted: isEqual(again?.value, answer.value) };
+    const isUnchangedAfter = async (ms: number): Promise<boolean> => {
+      // An unchanged answer fails the program at once, so it must not be the result of a few unlucky polls.
+      await this.#settle(ms, { catchesUp: true });
+      return isEqual((await this.#ask(answer.node, answer.f, answer.fields, true))?.value, answer.value);
+    };
+    const ms = Math.min(FULL_SETTLE_MS, Math.max(RECHECK_MS, 2 * (this.#hosting.intervalMs ?? Infinity)));
+    let hasLasted = await isUnchangedAfter(ms);
+    const isFinal = ms === FULL_SETTLE_MS || this.#options.isShrinking === true;
+    if (hasLasted && !isFinal && !this.#hasHadItsChance(answer.node, trace.events.length))
+      hasLasted = await isUnchangedAfter(FULL_SETTLE_MS - ms);
+    this.#finalTrace = { ...trace, hasLasted };
+  }
+
+  /**
+   * Whether a node has had the chance to correct its answer since the event at `index`, so that it needs no more time.
+   *
+   * Lockstep only sees the next timer of each node, so any periodic timer can hide a slower one that polls, saves or
+   * gossips. No number of intervals rules that out. Nor does another read of the store, because the value may not have
+   * been saved yet. Without a periodic timer, the pending timers were set for requests, and are usually timeouts that
+   * nobody has cancelled. They only count as such if the node has read the store again, and so does not rely on them.
+   */
+  #hasHadItsChance(node: string, index: number): boolean {
+    const { hasTimers, intervalMs } = this.#hosting;
+    if (!hasTimers) return true;
+    const hasReadAgain = deliveriesIn(this.#recorder.events.slice(index)).some(
+      ({ message: { src, dest, body } }) => src === node && isService(dest) && body['type'] === 'read',
+    );
+    return intervalMs === 0 && hasReadAgain;
   }
 
   #trace(stopped: Stop | undefined): PlanTrace {

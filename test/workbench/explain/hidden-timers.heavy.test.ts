@@ -1,0 +1,145 @@
+/** Tests how `explain` judges programs with several timers, of which lockstep only sees the fastest. */
+import { describe, expect, test } from 'vitest';
+import { type Clock, pause } from '../../../src/common/runtime/clock.ts';
+import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
+import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
+import { planFrom } from '../../../src/workbench/run/plan.ts';
+import { hosted, lighter, type Node, type Ports } from '../challenges/nodes.ts';
+
+const challenge = lighter('4');
+const oneAdd = planFrom('add n0', challenge) ?? expect.unreachable();
+
+/** Hosts a node, and reports the interval that lockstep would see. 0 means that no timer is periodic. */
+const showing =
+  (intervalMs: number, node: Node): HostsOn =>
+  (clock) => ({ ...hosted(node)(clock), intervalMs, pendingMs: intervalMs });
+
+async function every(clock: Clock, ms: number, task: () => unknown, times = Infinity): Promise<void> {
+  for (let done = 0; done < times; done++) {
+    await pause(clock, ms);
+    await task();
+  }
+}
+
+async function othersInStore({ others, ask }: Ports): Promise<number> {
+  const replies = await Promise.all(others.map((key) => ask('seq-kv', { type: 'read', key })));
+  return replies.reduce((sum, reply) => sum + Number(reply?.['value'] ?? 0), 0);
+}
+
+const barrier = ({ node, clock, ask }: Ports): Promise<unknown> =>
+  ask('seq-kv', { type: 'write', key: `barrier-${node}`, value: clock.nowMs() });
+
+/** A counter that saves each add at once. `start` sets its timers, and returns how it finds the others' totals. */
+const counter =
+  (start: (ports: Ports, own: () => number) => (heard: number) => number | Promise<number>): Node =>
+  (ports) => {
+    let own = 0;
+    const heard = new Map<string, number>();
+    const others = start(ports, () => own);
+    return async ({ type, delta, total }, src) => {
+      if (type === 'total') return void heard.set(src, Number(total));
+      if (type === 'read')
+        return {
+          type: 'read_ok',
+          value: own + (await others([...heard.values()].reduce((a, b) => a + b, 0))),
+        };
+      own += Number(delta);
+      await ports.ask('seq-kv', { type: 'write', key: ports.node, value: own });
+      return { type: 'add_ok' };
+    };
+  };
+
+/** Answers from memory. Its first poll is stale, and the later ones are fresh. */
+const polls = (everyMs: number, times = Infinity): Node =>
+  counter((ports) => {
+    let seen = 0;
+    const poll = async (): Promise<void> => void (seen = await othersInStore(ports));
+    void every(ports.clock, 50, poll, 1);
+    void every(ports.clock, everyMs, () => barrier(ports).then(poll), times - 1);
+    return () => seen;
+  });
+
+/** Reads the store for each request, which only a periodic barrier makes fresh. */
+const hasSlowBarrier = (everyMs: number): Node =>
+  counter((ports) => {
+    void every(ports.clock, everyMs, () => barrier(ports));
+    return () => othersInStore(ports);
+  });
+
+/** Reads the store for each request, and makes up for stale values by gossip. */
+const gossips = (everyMs: number): Node =>
+  counter((ports, own) => {
+    const { clock, others, tell } = ports;
+    void every(clock, everyMs, () => others.forEach((other) => tell(other, { type: 'total', total: own() })));
+    return async (heard) => Math.max(heard, await othersInStore(ports));
+  });
+
+const readsStale = counter((ports) => () => othersInStore(ports));
+
+describe.each([100, 500, 1500])('with another timer that fires every %d ms', (intervalMs) => {
+  describe.each([4000, 9000])('and a timer of %d ms, a counter passes', (slowMs) => {
+    test.each([
+      ['polls', polls],
+      ['writes a barrier', hasSlowBarrier],
+      ['gossips', gossips],
+    ])('if the slow timer %s', async (_, node) => {
+      const hostsOn = showing(intervalMs, node(slowMs));
+      expect((await searchPlan(oneAdd, { challenge, hostsOn })).passed).toEqual([oneAdd]);
+    });
+  });
+
+  test.each([
+    ['polls only once', polls(4000, 1)],
+    ['never writes a barrier', readsStale],
+  ])('a counter that %s fails', async (_, node) => {
+    const { counterexamples } = await findCounterexamples({ challenge, hostsOn: showing(intervalMs, node) });
+    expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'stale-read' } }]);
+  });
+});
+
+test('a counter whose only timer was set by a request passes if that timer polls within 10 s', async () => {
+  expect((await searchPlan(oneAdd, { challenge, hostsOn: showing(0, polls(6000)) })).passed).toEqual([
+    oneAdd,
+  ]);
+});
+
+test.each([
+  ['reads the store again, and has no periodic timer', readsStale, 0, Infinity],
+  ['has no timer left', polls(4000, 1), 200, 1000],
+])(
+  'a counter with stale reads fails without the full 10 s if it %s',
+  async (_, node, intervalMs, timersEndMs) => {
+    const clocks: Clock[] = [];
+    const hostsOn: HostsOn = (clock) => {
+      clocks.push(clock);
+      return {
+        ...showing(intervalMs, node)(clock),
+        get hasTimers() {
+          return clock.nowMs() < timersEndMs;
+        },
+      };
+    };
+    const { counterexamples } = await searchPlan(oneAdd, { challenge, hostsOn });
+    expect(counterexamples).toMatchObject([{ level: 'required' }]);
+    expect(Math.max(...clocks.map((clock) => clock.nowMs()))).toBeLessThan(5000);
+  },
+);
+
+test('the example for a buggy counter that gossips slowly beside a faster timer also fails when it runs alone', async () => {
+  const losesFifthAdd: Node = ({ clock, others, tell }) => {
+    let [own, adds] = [0, 0];
+    const heard = new Map<string, number>();
+    void every(clock, 5000, () => others.forEach((other) => tell(other, { type: 'total', total: own })));
+    return ({ type, delta, total }, src) => {
+      if (type === 'total') return void heard.set(src, Number(total));
+      if (type === 'read')
+        return { type: 'read_ok', value: [...heard.values()].reduce((a, b) => a + b, own) };
+      if (++adds !== 5) own += Number(delta);
+      return { type: 'add_ok' };
+    };
+  };
+  const context = { challenge, hostsOn: showing(200, losesFifthAdd) };
+  const [found = expect.unreachable()] = (await findCounterexamples(context)).counterexamples;
+  const again = await searchPlan(found.trace.plan, context);
+  expect([found, ...again.counterexamples]).toMatchObject([{ level: 'required' }, { level: 'required' }]);
+});
