@@ -106,6 +106,12 @@ async function run(options: ServerCliOptions): Promise<void> {
   const port = await server.listen(host, options.port).catch((error: unknown) => {
     throw new Error(listenErrorText(error, host, options.port), { cause: error });
   });
+  // A server on a disk refuses to start without any secret. On etcd, such set-ups have to keep working.
+  if (options.engine.store === 'etcd' && server.isReachable && credentials.tokens === undefined) {
+    logs.warn(
+      `--host ${host} opens this server to the network without a token, so anybody can change its counters: give --token-file`,
+    );
+  }
   measureLag(systemClock, (lagMs) => metrics.loopLag(lagMs));
 
   const startMs = systemClock.nowMs();

@@ -106,7 +106,6 @@ export class HttpServer {
   /** Undefined while the server starts. */
   #served: Served | undefined;
   #isStopping = false;
-  /** Whether other machines reach the server. Known only when it listens, because its host can be a name. */
   #isReachable = false;
 
   constructor(options: ServerOptions) {
@@ -159,6 +158,11 @@ export class HttpServer {
       turns: this.#turns,
       maxMergeBytes: maxMergeBytesOf(maxNodes),
     };
+  }
+
+  /** Whether other machines reach the server. Known only when it listens, because its host can be a name. */
+  get isReachable(): boolean {
+    return this.#isReachable;
   }
 
   /** Starts to listen. Resolves with the port. */

@@ -67,6 +67,29 @@ test('SIGHUP does not terminate a server that is starting, serving or stopping, 
   }
 });
 
+describe('a server on etcd', () => {
+  /** Resolves with the warnings about access. They come before the server waits for etcd, so this needs none. */
+  async function warningsWith(host: string, env: Readonly<Record<string, string>> = {}): Promise<unknown[]> {
+    const args = ['--port', '0', '--host', host, '--store', `etcd://${await nobody()}`];
+    const server = new ServerProcess({ isBare: true, args, env });
+    await server.until(() => server.stderr.includes('waiting for it'));
+    await server.kill('SIGTERM');
+    return server.notes.filter(({ message }) => String(message).includes('--token-file'));
+  }
+
+  test('that other machines can reach starts without a token, and warns once that anybody can change counters', async () => {
+    expect(await warningsWith('0.0.0.0')).toMatchObject([
+      { level: 'warning', message: expect.stringContaining('anybody can change') },
+    ]);
+  });
+
+  test('does not warn about access if it has a token, or only listens on a loopback address', async () => {
+    expect(await warningsWith('0.0.0.0', { TOKEN: 'secret' })).toEqual([]);
+    expect(await warningsWith('127.0.0.1')).toEqual([]);
+    expect(await warningsWith('localhost')).toEqual([]);
+  });
+});
+
 describe('environment variables', () => {
   test('configure a running server in the same way as flags', async () => {
     const dataDir = join(temporaryDirectory(), 'here');
