@@ -54,5 +54,6 @@ export function isAllowed(ranges: BlockList | undefined, ip: string): boolean {
   return ranges === undefined || ranges.check(ip, isIP(ip) === 6 ? 'ipv6' : 'ipv4');
 }
 
-export const isLoopback = (ip: string): boolean =>
-  /^(?:::ffff:)?127\./i.test(ip) || ip === '::1' || ip === 'localhost';
+/** Whether a host is a loopback address, or `localhost`. Any other name, even `127.example.org`, can lead anywhere. */
+export const isLoopback = (host: string): boolean =>
+  /^(?:::ffff:)?127(?:\.\d+){3}$/i.test(host) || host === '::1' || host === 'localhost';

@@ -111,6 +111,12 @@ describe('invalid options', () => {
       '--host 0.0.0.0 opens the cluster to the network: give --cluster-key-file or --insecure',
     ],
   ];
+  for (const host of ['127.rack.test', '127.0.0.1.example.org']) {
+    cases.push([
+      ['--host', host],
+      `--host ${host} opens the cluster to the network: give --cluster-key-file or --insecure`,
+    ]);
+  }
   for (const host of ['localhost:8080', '127.0.0.1:80', '[::1]:8080', '[localhost]', '[::1', 'http://a/']) {
     cases.push([['--host', host], `--host takes an address or a name, without a port, not '${host}'`]);
   }
