@@ -19,6 +19,8 @@ export interface Flag<Value> {
   readonly words?: Readonly<Record<string, { readonly help: string }>>;
   /** The environment variables to use if the flag is not on the command line. The first one that is set wins. */
   readonly variables: readonly string[];
+  /** If the flag names a file with a secret, this is the one of `variables` that holds the secret itself. */
+  readonly secretVariable?: string;
   /** Whether the flag may appear several times. If so, `read` returns a list, and the lists are concatenated. */
   readonly isRepeatable?: boolean;
   /** The default, as a user would write it on the command line. */
@@ -169,6 +171,7 @@ export function secret<Value>(
   return {
     ...path,
     variables: [...path.variables, variable],
+    secretVariable: variable,
     read: (given, name) => (name === variable ? read : path.read)(given, name),
   };
 }

@@ -93,6 +93,13 @@ const specOf = ({ usage, isRepeatable = false }: Flag<unknown>) => {
   };
 };
 
+/** Where a group of secrets comes from. Only files can change while a program runs. */
+export interface SecretSources {
+  readonly hasFiles: boolean;
+  /** The environment variables in use that hold a secret itself. */
+  readonly variables: readonly string[];
+}
+
 /** Combines the flags of a command line with environment variables. */
 export class Settings {
   readonly #flags: Given;
@@ -138,16 +145,30 @@ export class Settings {
     if (given !== undefined) throw new UsageError(`${nameOf(given)} ${why}`);
   }
 
+  /** Returns where the values of these flags come from. Each flag must name a file. */
+  sourcesOf(flags: readonly Flag<unknown>[]): SecretSources {
+    const set = flags.filter((flag) => this.#sourceOf(flag) !== '');
+    const variables = set.flatMap((flag) =>
+      this.#sourceOf(flag) === flag.secretVariable ? flag.secretVariable : [],
+    );
+    return { hasFiles: set.length > variables.length, variables };
+  }
+
+  /** Returns the name of the flag or variable that sets a flag's value, or '' if none does. */
+  #sourceOf(flag: Flag<unknown>): string {
+    if (this.#flags[keyOf(flag)] !== undefined) return nameOf(flag);
+    // An empty variable counts as not set. An empty argument of a flag is parsed, and normally rejected, because it
+    // often comes from an unset variable in a script.
+    return flag.variables.find((each) => this.#environment[each]) ?? '';
+  }
+
   /**
    * Returns an array with the flag's parsed value, or an empty array if the flag is not set. Also records any warnings.
    */
   #values(flag: Flag<unknown>): unknown[] {
     const typed = this.#flags[keyOf(flag)];
-    // An empty variable counts as not set. An empty argument of a flag is parsed, and normally rejected, because it
-    // often comes from an unset variable in a script.
-    const variable = flag.variables.find((each) => this.#environment[each]) ?? '';
-    const name = typed === undefined ? variable : nameOf(flag);
-    const given = typed ?? this.#environment[variable];
+    const name = this.#sourceOf(flag);
+    const given = typed ?? this.#environment[name];
     if (given === undefined || this.#isOfService(flag, name, String(given))) return [];
     const texts = [given].flat().map(String);
     const values = texts.map((text) => flag.read(text, name));

@@ -1,4 +1,5 @@
 /** Holds a server's certificates, tokens and keys, and reads their files again on SIGHUP. */
+import type { SecretSources } from '../../common/cli/settings.ts';
 import { asError } from '../../common/runtime/error.ts';
 import { systemClock } from '../../common/runtime/system.ts';
 import type { TlsMaterial } from '../../common/runtime/tls-material.ts';
@@ -9,6 +10,8 @@ import type { GatewayOptions } from '../store/etcd/gateway.ts';
 import type { Engine, Logs } from './engine.ts';
 import type { ServerCliOptions } from './server-options.ts';
 import { certificateFault, certificateFigures, tlsFrom } from './tls-files.ts';
+
+const ONLY_FILES: SecretSources = { hasFiles: true, variables: [] };
 
 export class Credentials {
   tls: TlsMaterial | undefined;
@@ -36,20 +39,25 @@ export class Credentials {
   reload(server: HttpServer, engine: Engine | undefined): void {
     const options = this.#options;
     const readTls = (): TlsMaterial | undefined => tlsFrom(options);
-    this.#reloadFrom(readTls, 'the TLS certificate', (latest) => {
+    this.#reloadFrom(readTls, 'the TLS certificate', ONLY_FILES, (latest) => {
       server.useTls(latest);
       engine?.useTls(latest);
       this.#useTls(latest);
     });
-    this.#reloadFrom(options.readSecrets, 'the list of tokens and keys', (latest) => {
+    this.#reloadFrom(options.readSecrets, 'the list of tokens and keys', options.secretSources, (latest) => {
       if (latest.tokens !== undefined) this.tokens?.use(latest.tokens, systemClock.nowMs());
       if (options.engine.store === 'disk') options.engine.cluster.keyring.keys = latest.keys;
     });
     if (options.engine.store === 'disk' || options.engine.readGateway === undefined) return;
-    this.#reloadFrom(options.engine.readGateway, 'the login for etcd', (latest) => {
-      engine?.useGateway?.(latest);
-      this.#etcdTls = latest.tls;
-    });
+    this.#reloadFrom(
+      options.engine.readGateway,
+      'the login for etcd',
+      options.engine.loginSources,
+      (latest) => {
+        engine?.useGateway?.(latest);
+        this.#etcdTls = latest.tls;
+      },
+    );
   }
 
   #useTls(tls: TlsMaterial): void {
@@ -58,13 +66,24 @@ export class Credentials {
     if (fault !== undefined) this.#logs.warn(fault);
   }
 
-  /** Reads files again and applies them. If they are invalid, the server logs that and keeps the old settings. */
-  #reloadFrom<T>(read: () => T | undefined, name: string, use: (latest: T) => void): void {
+  /**
+   * Reads files again and applies them. If they are invalid, the server logs that and keeps the old settings. The log
+   * names the secrets that come from the environment, so that nobody believes that such a secret has been revoked.
+   */
+  #reloadFrom<T>(
+    read: () => T | undefined,
+    name: string,
+    { hasFiles, variables }: SecretSources,
+    use: (latest: T) => void,
+  ): void {
+    const restart = `changing ${variables.join(' or ')} in the environment needs a restart`;
     try {
       const latest = read();
       if (latest === undefined) return;
+      if (!hasFiles) return this.#logs.info(`${name} stays as it is, because ${restart}`);
       use(latest);
-      this.#logs.info(`${name} has been read again`);
+      const except = variables.length === 0 ? '' : ` from its files only: ${restart}`;
+      this.#logs.info(`${name} has been read again${except}`);
     } catch (error) {
       this.#logs.error(
         `${name} was not reloaded, so the previous one stays in use: ${asError(error).message}`,

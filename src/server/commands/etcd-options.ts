@@ -5,7 +5,7 @@ import type { Endpoint } from '../store/etcd/etcd.ts';
 import type { GatewayOptions } from '../store/etcd/gateway.ts';
 import { listFrom, notOf, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
-import type { Settings } from '../../common/cli/settings.ts';
+import type { SecretSources, Settings } from '../../common/cli/settings.ts';
 import { certificateAndKey, certificatesIn } from './tls-files.ts';
 
 export const storeFlag = flag.text(
@@ -53,6 +53,7 @@ export interface EtcdCliOptions extends EtcdPlace {
    * neither a user nor a certificate is configured.
    */
   readonly readGateway: (() => GatewayOptions) | undefined;
+  readonly loginSources: SecretSources;
   /** The time after which a request goes to another endpoint. */
   readonly timeoutMs: number;
 }
@@ -65,7 +66,8 @@ export function etcdOptionsFrom(settings: Settings): EtcdCliOptions | undefined 
   const readGateway = (): GatewayOptions => gatewayFrom(settings, store.isTls);
   const gateway = readGateway();
   const hasFiles = (gateway.user ?? gateway.tls?.ca ?? gateway.tls?.cert) !== undefined;
-  return { ...store, timeoutMs, gateway, readGateway: hasFiles ? readGateway : undefined };
+  const loginSources = settings.sourcesOf([etcdFlags.ca, etcdFlags.cert, etcdFlags.user]);
+  return { ...store, timeoutMs, gateway, readGateway: hasFiles ? readGateway : undefined, loginSources };
 }
 
 function gatewayFrom(settings: Settings, isTls: boolean): GatewayOptions {

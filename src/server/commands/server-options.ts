@@ -12,6 +12,7 @@ import {
   helpFlag,
   helpOf,
   parseOptions,
+  type SecretSources,
   Settings,
   type ValuesOf,
   versionFlag,
@@ -162,6 +163,7 @@ export interface ServerCliOptions
    * file is invalid.
    */
   readonly readSecrets: () => Secrets | undefined;
+  readonly secretSources: SecretSources;
   /** Warnings to log at startup, about settings that have no effect or are probably mistakes. */
   readonly warnings: readonly string[];
 }
@@ -220,7 +222,8 @@ ${helpOf(programFlags, HELP_COLUMN)}
 
 Every option except --host can also be set as an environment variable: DATA_DIR
 for --data-dir, PORT for --port, and so on. TOKEN, CLUSTER_KEY and ETCD_USER
-hold the secret itself instead of a path. The command line takes precedence.
+hold the secret itself instead of a path, so changing them needs a restart. The
+command line takes precedence.
 
 Try it:
   g-counter-server &
@@ -274,6 +277,11 @@ export function serverOptionsFrom(args: string[], environment: Environment): Ser
     ...options,
     engine,
     readSecrets: () => secretsFrom(settings, etcd === undefined),
+    secretSources: settings.sourcesOf([
+      common.tokens,
+      common.tokensFile,
+      ...(etcd ? [] : [clusterFlags.keys]),
+    ]),
     warnings: [...settings.warnings, ...envFileWarnings(settings, engine), ...warnings],
   };
 }

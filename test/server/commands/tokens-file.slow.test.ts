@@ -11,11 +11,14 @@ import { serverOptionsFrom } from '../../../src/server/commands/server-options.t
 import { errorOf } from '../../support/http/api-error.ts';
 import { until } from '../../support/eventually.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
-import { addressOf, network, peersOf, together } from '../../support/process/servers.ts';
-import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
+import { addressOf, network, nobody, peersOf, together } from '../../support/process/servers.ts';
+import { ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { Certificate } from '../../support/process/tls.ts';
 
 const FULL = 'the-token-of-the-server';
+
+const READ_AGAIN =
+  'info: the list of tokens and keys has been read again from its files only: changing TOKEN in the environment needs a restart';
 
 /** A temporary file of tokens or keys, which a test can rewrite. */
 class TokensFile {
@@ -60,7 +63,7 @@ describe('reloading the tokens file on SIGHUP', () => {
 
   test('adds tokens, changes their prefixes and revokes them, without a restart', async () => {
     file.write('first increment a/', 'second increment b/');
-    expect(await reload(server)).toEqual(['info: the list of tokens and keys has been read again']);
+    expect(await reload(server)).toEqual([READ_AGAIN]);
     expect(await outcome(server, 'a/x', 'first')).toBe('200');
     expect(await outcome(server, 'c/x', 'third')).toBe('401 unauthorized');
     file.write('first increment b/', 'third increment c/');
@@ -99,7 +102,7 @@ describe('reloading the tokens file on SIGHUP', () => {
       expect.stringMatching(
         /^error: the TLS certificate was not reloaded, so the previous one stays in use: /,
       ),
-      'info: the list of tokens and keys has been read again',
+      READ_AGAIN,
     ]);
     certificate.use('second');
     tokens.write('first');
@@ -232,5 +235,34 @@ describe('an invalid tokens file', () => {
     const { status, stderr } = spawnSync('bin/g-counter-server', [], { encoding: 'utf8', env });
     expect(status).toBe(2);
     expect(stderr).toMatch(/^g-counter-server: TOKENS_FILE nowhere cannot be read: ENOENT.*\n$/);
+  });
+});
+
+describe('SIGHUP claims no reload of a secret from the environment', () => {
+  const KEY = 'the-key-of-the-cluster';
+  const RESTART = 'in the environment needs a restart';
+
+  test.each([
+    [{ TOKEN: FULL }, 'TOKEN'],
+    [{ CLUSTER_KEY: KEY }, 'CLUSTER_KEY'],
+    [{ TOKEN: FULL, CLUSTER_KEY: KEY }, 'TOKEN or CLUSTER_KEY'],
+  ])('with only %j', async (env, names) => {
+    expect(await reload(await startServer({ env }))).toEqual([
+      `info: the list of tokens and keys stays as it is, because changing ${names} ${RESTART}`,
+    ]);
+  });
+
+  test('with ETCD_USER', async () => {
+    const args = ['--port', '0', '--store', `etcd://${await nobody()}`];
+    const server = new ServerProcess({ isBare: true, args, env: { ETCD_USER: 'app:password' } });
+    await server.until(() => server.stderr.includes('waiting for it'));
+    server.signal('SIGHUP');
+    const [line] = await server.until(() => /the login for etcd[^"]*/.exec(server.stderr));
+    expect(line).toBe(`the login for etcd stays as it is, because changing ETCD_USER ${RESTART}`);
+  });
+
+  test('but does report the reload of a file that a variable names, which takes precedence', async () => {
+    const server = await startServer({ env: { TOKEN_FILE: new TokensFile('other').path, TOKEN: FULL } });
+    expect(await reload(server)).toEqual(['info: the list of tokens and keys has been read again']);
   });
 });
