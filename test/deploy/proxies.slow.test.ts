@@ -153,12 +153,17 @@ describe.skipIf(!hasProxy('nginx'))(`nginx${proxySuffix('nginx')}`, () => {
     expect((await server.read('likes')).value).toBe(increments);
   });
 
-  test('rate-limits requests for a badge that counts views', async () => {
+  test.each([
+    ['/views/v.svg', 'v'],
+    ['/views/v%2F..%2F..%2Fa.svg', 'v/../../a'],
+    ['/views/v%2f%2e%2e%2f%2e%2e%2fa.svg?label=x', 'v/../../a'],
+    [`https://${HOST}/views/v%2F..%2F..%2Fa.svg`, 'v/../../a'],
+  ])('rate-limits the view %s', async (path, key) => {
     const server = await startServer({ args: ['--allow-host', HOST, '--count-views', 'v'], env: { TOKEN } });
     const proxy = await ProxyProcess.start('nginx', server);
-    const view = async (): Promise<number> => (await proxy.read('GET', '/views/v.svg')).status;
+    const view = async (): Promise<number> => (await proxy.read('GET', path)).status;
     await until(async () => (await Promise.all(Array.from({ length: 30 }, view))).includes(429));
-    expect((await server.read('v')).value).toBeGreaterThan(0);
+    expect((await server.read(key)).value).toBeGreaterThan(0);
   });
 
   test('makes every client look local to a server without a token, so that anyone can download /backup', async () => {
