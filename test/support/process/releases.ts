@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * eighteen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.12.
+ * nineteen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.13.
  */
 export const ORACLES = [
   'ee53c80',
@@ -45,6 +45,7 @@ export const ORACLES = [
   '92e70e23',
   '58262c75',
   '28f2070c',
+  'b2dac47e',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
