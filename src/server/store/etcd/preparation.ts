@@ -119,9 +119,12 @@ export class Preparation {
         ([, flag]) => flag,
       );
       const isFirst = isDeepStrictEqual(before, limitsFrom({}));
+      const exception = changed.includes('--count-views')
+        ? ', except that each server still admits views by its own --count-views'
+        : '';
       if (!isFirst)
         this.#options.warn(
-          `this server has changed ${changed.join(', ')} for all servers of this store; give them all the same settings`,
+          `this server has changed ${changed.join(', ')} for all servers of this store${exception}; give them all the same settings`,
         );
     }
     this.#needsLimits = false;
