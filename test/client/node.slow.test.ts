@@ -5,12 +5,12 @@ import { expect, onTestFinished, test } from 'vitest';
 import { nodeFetch } from '../../src/client/node.ts';
 import { freePort } from '../support/process/servers.ts';
 
-/** Starts a server that sends `answer` after each request, and resolves with its URL. */
-async function serverThat(send: 'write' | 'end', answer: string): Promise<string> {
+/** Starts a server that sends `answer` after each request and then calls `onSent`. Resolves with its URL. */
+async function serverThat(send: 'write' | 'end', answer: string, onSent = (): void => {}): Promise<string> {
   const sockets: Socket[] = [];
   const server = createServer((socket) => {
     sockets.push(socket);
-    socket.on('error', () => {}).once('data', () => socket[send](answer));
+    socket.on('error', () => {}).once('data', () => socket[send](answer, onSent));
   });
   onTestFinished(() => {
     for (const socket of sockets) socket.destroy();
@@ -49,6 +49,7 @@ test.each(INCOMPLETE)('a call fails if it gets %s before the connection closes',
 });
 
 test.each(INCOMPLETE)('a call that gets %s fails when its signal is aborted', async (_, answer) => {
-  const url = await serverThat('write', answer);
-  await expect(textFrom(url, AbortSignal.timeout(50))).rejects.toThrow(/failed|aborted/);
+  const controller = new AbortController();
+  const url = await serverThat('write', answer, () => void setTimeout(() => controller.abort(), 50));
+  await expect(textFrom(url, controller.signal)).rejects.toThrow(/failed|aborted/);
 });

@@ -2,9 +2,12 @@
  * Confines an exception in the code for one connection to that connection.
  *
  * An exception in an event listener or in a scheduled task would end the process, and a caller needs no token to reach
- * that code. So whatever runs for a connection runs inside this boundary, which closes the connection and reports the
- * exception as an internal error. No increment is lost, because the store finishes a write whether or not the caller
- * is still there, and the caller sees an ordinary broken connection.
+ * that code. So every listener and task of a connection runs inside this boundary, which closes the connection and
+ * reports the exception as an internal error. No increment is lost, because the store finishes a write whether or not
+ * the caller is still there, and the caller sees an ordinary broken connection.
+ *
+ * A listener needs no boundary if it only closes or forgets its connection, or only settles a promise. An exception in a
+ * route rejects such a promise, and the caller then gets the status 500.
  *
  * The boundary is deliberately not a handler for the whole process. After an exception in the store, nobody knows what
  * state the store is in, so such an exception must still stop the server.

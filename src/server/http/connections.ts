@@ -62,6 +62,11 @@ export class Connections {
       if (response === undefined) socket.end(() => socket.destroy());
     }
   }
+
+  /** Closes every connection at once. Node's `closeAllConnections` would miss those that have sent CONNECT. */
+  closeAll(): void {
+    for (const socket of this.#intakes.keys()) socket.destroy();
+  }
 }
 
 const clientOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`;

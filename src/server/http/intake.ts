@@ -48,6 +48,9 @@ export class Intake {
 
   /** Records a request whose headers the parser has read. */
   addRequest(request: IncomingMessage, response: ServerResponse): void {
+    // The parser of Node 20.15 accepts malformed line ends that `EmptyLine` does not, and can so start a second request
+    // too early. We could not tell any more which response belongs to which request.
+    if (this.#response !== undefined) this.#socket.destroy();
     const { 'content-length': length } = request.headers;
     this.#request = request;
     this.#response = response;

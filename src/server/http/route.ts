@@ -46,8 +46,8 @@ export interface Exchange {
   readonly request: IncomingMessage;
   /**
    * Sends the status 200 with these headers, and returns the response, to which the route then writes the body. Returns
-   * undefined if the request has already been answered, as it is at once if its body is malformed. A route has no other
-   * way to get the response, so it cannot answer a request a second time.
+   * undefined if the request has already been answered, which happens if the parser finds an error in its body. A route
+   * has no other way to get the response, so it cannot answer a request a second time.
    */
   readonly beginStream: (headers: Reply['headers']) => ServerResponse | undefined;
   /** The counter's key from the path, still percent-encoded. Empty if the route has no key. */

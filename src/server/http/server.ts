@@ -8,7 +8,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer, Server as TlsServer } from 'node:https';
 import type { Socket } from 'node:net';
-import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { isLoopback } from '../cluster/address.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -129,6 +128,9 @@ export class HttpServer {
         ? createServer(settings)
         : createTlsServer({ ...settings, ...ownCertificate(tls), handshakeTimeout: timeouts.headMs });
     this.#server.maxConnections = options.maxConnections;
+    // By default, Node hides the headers after about the first 1,000 from us, but its parser still obeys them. We would
+    // then disagree with the parser about where a request ends. `MAX_HEAD_BYTES` limits their number anyway.
+    this.#server.maxHeadersCount = 0;
     // Without this timeout, a client that never reads its response would keep its connection forever.
     this.#server.timeout = timeouts.stallMs;
     this.#addListeners();
@@ -194,7 +196,7 @@ export class HttpServer {
   close(): Promise<void> {
     this.#isStopping = true;
     const { clock, timeouts } = this.#options;
-    const timeout = clock.after(timeouts.stopMs, () => this.#server.closeAllConnections());
+    const timeout = clock.after(timeouts.stopMs, () => this.#connections.closeAll());
     return new Promise((resolve) => {
       this.#server.close(() => {
         timeout.cancel();
@@ -208,7 +210,7 @@ export class HttpServer {
   /** Listens for the events of connections. Every listener must do its work inside the boundary. */
   #addListeners(): void {
     const [server, boundary, connections] = [this.#server, this.#boundary, this.#connections];
-    const { metrics, tls } = this.#options;
+    const { metrics, tls, timeouts } = this.#options;
     const clientErrors = new ClientErrors(connections, boundary);
     server.on('connection', (socket: Socket) =>
       boundary.run(socket, () => {
@@ -230,8 +232,12 @@ export class HttpServer {
     server.on('clientError', (error, socket) =>
       boundary.run(socket, () => clientErrors.answer(error, socket)),
     );
-    server.on('connect', (_: IncomingMessage, socket: Duplex) =>
-      boundary.run(socket, () => clientErrors.answer(NO_TUNNEL, socket)),
+    server.on('connect', ({ socket }: IncomingMessage) =>
+      boundary.run(socket, () => {
+        // Node gives up the connection at this event, so its own timeouts would not close it.
+        socket.setTimeout(timeouts.stallMs, () => socket.destroy());
+        clientErrors.answer(NO_TUNNEL, socket);
+      }),
     );
     server.on('checkExpectation', (request: IncomingMessage, response: ServerResponse) =>
       boundary.run(request.socket, () => {

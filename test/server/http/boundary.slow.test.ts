@@ -1,4 +1,5 @@
 /** Plants an exception in each piece of code that runs for a connection, and tests that only this connection ends. */
+import { EventEmitter } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -32,6 +33,11 @@ function onNextRequest(plant: (socket: Socket, response: ServerResponse) => void
   });
 }
 
+function serverOf(socket: Socket): EventEmitter {
+  const server: unknown = Reflect.get(socket, 'server');
+  return server instanceof EventEmitter ? server : expect.unreachable();
+}
+
 /** Makes the next read of a property of the socket throw. */
 const breakOnce = (socket: Socket, property: 'readableEnded' | 'writable'): unknown =>
   vi.spyOn(socket, property, 'get').mockImplementationOnce(throwBug);
@@ -59,7 +65,9 @@ const CASES: Readonly<Record<string, Case>> = {
     plant() {
       vi.spyOn(ClientErrors.prototype, 'answer').mockImplementationOnce(throwBug);
       // Node reports a timeout from a timer, where no other listener of ours is on the stack.
-      onNextRequest((socket) => setImmediate(() => socket.emit('error', new Error('a timeout'))));
+      onNextRequest((socket) =>
+        setImmediate(() => serverOf(socket).emit('clientError', new Error('a timeout'), socket)),
+      );
     },
     text: health,
   },

@@ -5,6 +5,8 @@ import { Server as TlsServer } from 'node:https';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Connections } from '../../../src/server/http/connections.ts';
+import { eventually, until } from '../../support/eventually.ts';
 import { errorOf, lastResponse } from '../../support/http/api-error.ts';
 import { exchange, requestText } from '../../support/http/connection.ts';
 import { NO_TIMEOUTS, expectAllFreed, serveInProcess } from '../../support/http/serve-in-process.ts';
@@ -57,7 +59,12 @@ describe.each(TRANSPORTS)('over %s', (transport) => {
   test("slow callers that close just as the head's timeout fires do no harm", async () => {
     const headMs = 1000;
     const { address, errors } = await serveInProcess(transport, { headMs });
-    const callers = await Promise.all(Array.from({ length: 5 }, () => caller(address, HALF_A_HEAD)));
+    // On a busy machine, the callers can time out before they are all connected, so this then starts again.
+    const callers = await until(async () => {
+      const startMs = performance.now();
+      const sockets = await Promise.all(Array.from({ length: 5 }, () => caller(address, HALF_A_HEAD)));
+      return performance.now() - startMs < headMs && sockets;
+    });
     // Timers run before input is read. So after this pause of the whole process, the server first answers the timeouts,
     // and then finds the connections closed in the middle of a request, which is a second error.
     await new Promise((resolve) => setImmediate(resolve));
@@ -108,6 +115,50 @@ describe.each(TRANSPORTS)('over %s', (transport) => {
     const text = `${line} HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\nwrong\r\n`;
     expect(statusesIn(await exchange(address, text))).toEqual(['400']);
     await expectUnharmed(address, errors);
+  });
+
+  test('the length of a body is obeyed after more than 1,000 other headers', async () => {
+    const { address, errors } = await serveInProcess(transport, NO_TIMEOUTS);
+    const long = requestText('POST', '/counter/incr/k', {}, '{}').replace(
+      '\r\n',
+      `\r\n${'a:\r\n'.repeat(1100)}`,
+    );
+    expect(statusesIn(await exchange(address, `${long}${increment}no HTTP\r\n\r\n`))).toEqual([
+      '200',
+      '200',
+      '400',
+    ]);
+    await expectUnharmed(address, errors);
+  });
+
+  test('a head that ends in a stray carriage return does no harm, even if the parser accepts it', async () => {
+    const { address, errors } = await serveInProcess(transport, NO_TIMEOUTS);
+    await exchange(address, `${increment.slice(0, -1)}X${increment}no HTTP\r\n\r\n`);
+    await expectUnharmed(address, errors);
+  });
+
+  describe('a connection whose response to CONNECT can never be sent', () => {
+    /** Blocks the writes to the next connection, as a full buffer or half a TLS message does. */
+    async function connectStuck(address: Address): Promise<void> {
+      const blocked = vi.fn<() => void>();
+      vi.spyOn(Connections.prototype, 'add').mockImplementationOnce(function (this: Connections, socket) {
+        this.add(Object.assign(socket, { _write: blocked, _writev: blocked }));
+      });
+      await caller(address, requestText('CONNECT', 'localhost:80'));
+      await eventually(() => expect(blocked).toHaveBeenCalled());
+    }
+
+    test('is closed after the timeout', async () => {
+      const { address, errors } = await serveInProcess(transport, { ...NO_TIMEOUTS, stallMs: 1000 });
+      await connectStuck(address);
+      await expectUnharmed(address, errors);
+    });
+
+    test('does not keep the server from stopping', async () => {
+      const { server, address } = await serveInProcess(transport, { ...NO_TIMEOUTS, stopMs: 100 });
+      await connectStuck(address);
+      await expect(server.close()).resolves.toBeUndefined();
+    });
   });
 
   test('an event stream ends when its caller half-closes, even if the body of its request is still missing', async () => {

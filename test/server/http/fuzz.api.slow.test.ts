@@ -1,7 +1,7 @@
 /**
  * Fuzzes a real server with random and malformed requests, mixed with valid increments of one counter, `MODEL`. The
- * soak suite sends ten times as many requests. Over TLS, some callers also break the TLS protocol before they leave,
- * because a correct TLS library never causes the errors that Node reports for a connection that is still open.
+ * soak suite sends ten times as many requests. Over TLS, some callers also break the TLS protocol before they leave.
+ * Node leaves a connection open after such an error, and a correct TLS client never causes one.
  */
 import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
