@@ -5,7 +5,13 @@
  * same checks in the same order: syntax, `Host` header, path, method, origin, token and local address. Every error
  * response has the same format. When the server stops, it first finishes the pending requests.
  */
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  type RequestListener,
+  type Server,
+  type ServerResponse,
+} from 'node:http';
 import { createServer as createTlsServer, Server as TlsServer } from 'node:https';
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
@@ -78,6 +84,12 @@ export interface Timeouts {
 const ownCertificate = ({ cert, key }: TlsMaterial): Pick<TlsMaterial, 'cert' | 'key'> => ({ cert, key });
 
 const MAX_HEAD_BYTES = 16_384;
+/**
+ * Node.js 20 drops the headers beyond its limit, but its parser still obeys them, so we would disagree with the parser
+ * about where a request ends. Keeping all headers is no solution, because 16,000 tiny ones take 350 KB of memory.
+ */
+const MAX_HEADERS = 1000;
+const TOO_MANY_HEADERS = new ApiError('head_too_large', `the request has more than ${MAX_HEADERS} headers`);
 const UNMET = new ApiError('expectation_failed', 'the only supported expectation is 100-continue');
 const NO_TUNNEL = new ApiError('method_not_allowed', 'this is not a proxy: CONNECT is not supported', {
   allow: 'GET, HEAD, POST',
@@ -128,9 +140,8 @@ export class HttpServer {
         ? createServer(settings)
         : createTlsServer({ ...settings, ...ownCertificate(tls), handshakeTimeout: timeouts.headMs });
     this.#server.maxConnections = options.maxConnections;
-    // By default, Node hides the headers after about the first 1,000 from us, but its parser still obeys them. We would
-    // then disagree with the parser about where a request ends. `MAX_HEAD_BYTES` limits their number anyway.
-    this.#server.maxHeadersCount = 0;
+    // Node must keep one header more than we accept, so that we notice a request that has too many.
+    this.#server.maxHeadersCount = MAX_HEADERS + 1;
     // Without this timeout, a client that never reads its response would keep its connection forever.
     this.#server.timeout = timeouts.stallMs;
     this.#addListeners();
@@ -239,13 +250,18 @@ export class HttpServer {
         clientErrors.answer(NO_TUNNEL, socket);
       }),
     );
-    server.on('checkExpectation', (request: IncomingMessage, response: ServerResponse) =>
-      boundary.run(request.socket, () => {
-        connections.addRequest(request, response);
-        this.#send(request, response, errorReply(UNMET));
-      }),
-    );
-    server.on('request', (request: IncomingMessage, response: ServerResponse) => {
+    const onRequest = (event: 'request' | 'checkExpectation', answer: RequestListener): void => {
+      server.on(event, (request: IncomingMessage, response: ServerResponse) =>
+        boundary.run(request.socket, () => {
+          connections.addRequest(request, response);
+          if (request.rawHeaders.length > 2 * MAX_HEADERS)
+            clientErrors.answer(TOO_MANY_HEADERS, request.socket);
+          else answer(request, response);
+        }),
+      );
+    };
+    onRequest('checkExpectation', (request, response) => this.#send(request, response, errorReply(UNMET)));
+    onRequest('request', (request, response) => {
       const { socket } = request;
       this.#handle(request, response).catch((error: unknown) => boundary.fail(socket, error));
     });
@@ -254,7 +270,6 @@ export class HttpServer {
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { clock, metrics, onRequest } = this.#options;
     const startMs = clock.nowMs();
-    this.#connections.addRequest(request, response);
     const { method = '', url = '', socket } = request;
     const target = targetFrom(url);
     const { path } = target;

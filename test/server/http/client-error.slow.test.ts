@@ -117,19 +117,26 @@ describe.each(TRANSPORTS)('over %s', (transport) => {
     await expectUnharmed(address, errors);
   });
 
-  test('the length of a body is obeyed after more than 1,000 other headers', async () => {
-    const { address, errors } = await serveInProcess(transport, NO_TIMEOUTS);
-    const long = requestText('POST', '/counter/incr/k', {}, '{}').replace(
-      '\r\n',
-      `\r\n${'a:\r\n'.repeat(1100)}`,
-    );
-    expect(statusesIn(await exchange(address, `${long}${increment}no HTTP\r\n\r\n`))).toEqual([
-      '200',
-      '200',
-      '400',
-    ]);
-    await expectUnharmed(address, errors);
-  });
+  test.each([
+    [1000, ['200', '200', '200', '400'], 3],
+    [1001, ['200', '431'], 1],
+    [1100, ['200', '431'], 1],
+  ])(
+    'an increment with %d headers between two others gets %j, and counts only with 200',
+    async (count, statuses, value) => {
+      const { address, errors } = await serveInProcess(transport, NO_TIMEOUTS);
+      // The request has three headers of its own, and the last is the length of its body.
+      const filler = 'a:\r\n'.repeat(count - 3);
+      const long = requestText('POST', '/counter/incr/k', {}, '{}').replace('\r\n', `\r\n${filler}`);
+      expect(statusesIn(await exchange(address, `${increment}${long}${increment}no HTTP\r\n\r\n`))).toEqual(
+        statuses,
+      );
+      expect(await exchange(address, requestText('GET', '/counter/k', { connection: 'close' }))).toContain(
+        `"value":${value},`,
+      );
+      await expectUnharmed(address, errors);
+    },
+  );
 
   test('a head that ends in a stray carriage return does no harm, even if the parser accepts it', async () => {
     const { address, errors } = await serveInProcess(transport, NO_TIMEOUTS);
@@ -141,11 +148,14 @@ describe.each(TRANSPORTS)('over %s', (transport) => {
     /** Blocks the writes to the next connection, as a full buffer or half a TLS message does. */
     async function connectStuck(address: Address): Promise<void> {
       const blocked = vi.fn<() => void>();
-      vi.spyOn(Connections.prototype, 'add').mockImplementationOnce(function (this: Connections, socket) {
-        this.add(Object.assign(socket, { _write: blocked, _writev: blocked }));
+      // On a busy machine, a short timeout can close the connection before its request has been read.
+      await eventually(async () => {
+        vi.spyOn(Connections.prototype, 'add').mockImplementationOnce(function (this: Connections, socket) {
+          this.add(Object.assign(socket, { _write: blocked, _writev: blocked }));
+        });
+        await caller(address, requestText('CONNECT', 'localhost:80'));
+        expect(blocked).toHaveBeenCalled();
       });
-      await caller(address, requestText('CONNECT', 'localhost:80'));
-      await eventually(() => expect(blocked).toHaveBeenCalled());
     }
 
     test('is closed after the timeout', async () => {
