@@ -227,7 +227,7 @@ export function isCertain(found: Counterexample): boolean {
 
 /**
  * Whether it is enough to ask the node again later in the same run. If its answer is still the same after it has had
- * the chance to correct it (see planned-run.ts), the problem counts as proven. This shortcut is only safe if the
+ * the chance to correct it (see run/chance.ts), the problem counts as proven. This shortcut is only safe if the
  * messages already show a mistake, or if the program has already failed.
  */
 export const canRecheckInPlace = (found: Counterexample, isShrinking: boolean): boolean =>

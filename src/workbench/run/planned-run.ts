@@ -11,7 +11,6 @@ import { nodeNames } from '../../common/sim/network.ts';
 import { ProcessClock } from '../../common/sim/process-clock.ts';
 import { streams } from '../../common/sim/random.ts';
 import { VirtualClock } from '../../common/sim/virtual-clock.ts';
-import { isService } from '../hosts/addresses.ts';
 import {
   FULL_SETTLE_MS,
   type Hosting,
@@ -20,6 +19,7 @@ import {
   type OnWait,
   type Timers,
 } from '../hosts/host.ts';
+import { hasHadItsChance } from './chance.ts';
 import { Client, isCrash } from './client.ts';
 import { Load } from './load.ts';
 import { Nodes } from './nodes.ts';
@@ -515,26 +515,12 @@ class PlannedRun {
     const ms = Math.min(FULL_SETTLE_MS, Math.max(RECHECK_MS, 2 * (this.#hosting.intervalMs ?? Infinity)));
     let hasLasted = await isUnchangedAfter(ms);
     const isFinal = ms === FULL_SETTLE_MS || this.#options.isShrinking === true;
-    if (hasLasted && !isFinal && !this.#hasHadItsChance(answer.node, trace.events.length))
+    const since = deliveriesIn(this.#recorder.events.slice(trace.events.length)).map(
+      ({ message }) => message,
+    );
+    if (hasLasted && !isFinal && !hasHadItsChance(answer.node, this.#nodeIds, since, this.#hosting))
       hasLasted = await isUnchangedAfter(FULL_SETTLE_MS - ms);
     this.#finalTrace = { ...trace, hasLasted };
-  }
-
-  /**
-   * Whether a node has had the chance to correct its answer since the event at `index`, so that it needs no more time.
-   *
-   * Lockstep only sees the next timer of each node, so any periodic timer can hide a slower one that polls, saves or
-   * gossips. No number of intervals rules that out. Nor does another read of the store, because the value may not have
-   * been saved yet. Without a periodic timer, the pending timers were set for requests, and are usually timeouts that
-   * nobody has cancelled. They only count as such if the node has read the store again, and so does not rely on them.
-   */
-  #hasHadItsChance(node: string, index: number): boolean {
-    const { hasTimers, intervalMs } = this.#hosting;
-    if (!hasTimers) return true;
-    const hasReadAgain = deliveriesIn(this.#recorder.events.slice(index)).some(
-      ({ message: { src, dest, body } }) => src === node && isService(dest) && body['type'] === 'read',
-    );
-    return intervalMs === 0 && hasReadAgain;
   }
 
   #trace(stopped: Stop | undefined): PlanTrace {

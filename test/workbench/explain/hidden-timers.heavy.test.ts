@@ -74,6 +74,19 @@ const gossips = (everyMs: number): Node =>
     return async (heard) => Math.max(heard, await othersInStore(ports));
   });
 
+/** Saves and polls quickly, but all nodes overwrite the same key with their own totals. */
+const overwrites: Node = ({ clock, ask }) => {
+  let own = 0;
+  const save = (): Promise<unknown> => ask('seq-kv', { type: 'write', key: 'total', value: own });
+  void every(clock, 200, () => save().then(() => ask('seq-kv', { type: 'read', key: 'total' })));
+  return async ({ type, delta }) => {
+    if (type === 'read') return { type: 'read_ok', value: own };
+    own += Number(delta);
+    await save();
+    return { type: 'add_ok' };
+  };
+};
+
 const readsStale = counter((ports) => () => othersInStore(ports));
 
 describe.each([100, 500, 1500])('with another timer that fires every %d ms', (intervalMs) => {
@@ -105,25 +118,23 @@ test('a counter whose only timer was set by a request passes if that timer polls
 
 test.each([
   ['reads the store again, and has no periodic timer', readsStale, 0, Infinity],
+  ['has polled after every node has saved', overwrites, 200, Infinity],
   ['has no timer left', polls(4000, 1), 200, 1000],
-])(
-  'a counter with stale reads fails without the full 10 s if it %s',
-  async (_, node, intervalMs, timersEndMs) => {
-    const clocks: Clock[] = [];
-    const hostsOn: HostsOn = (clock) => {
-      clocks.push(clock);
-      return {
-        ...showing(intervalMs, node)(clock),
-        get hasTimers() {
-          return clock.nowMs() < timersEndMs;
-        },
-      };
+])('a buggy counter fails without the full 10 s if it %s', async (_, node, intervalMs, timersEndMs) => {
+  const clocks: Clock[] = [];
+  const hostsOn: HostsOn = (clock) => {
+    clocks.push(clock);
+    return {
+      ...showing(intervalMs, node)(clock),
+      get hasTimers() {
+        return clock.nowMs() < timersEndMs;
+      },
     };
-    const { counterexamples } = await searchPlan(oneAdd, { challenge, hostsOn });
-    expect(counterexamples).toMatchObject([{ level: 'required' }]);
-    expect(Math.max(...clocks.map((clock) => clock.nowMs()))).toBeLessThan(5000);
-  },
-);
+  };
+  const { counterexamples } = await searchPlan(oneAdd, { challenge, hostsOn });
+  expect(counterexamples).toMatchObject([{ level: 'required' }]);
+  expect(Math.max(...clocks.map((clock) => clock.nowMs()))).toBeLessThan(5000);
+});
 
 test('the example for a buggy counter that gossips slowly beside a faster timer also fails when it runs alone', async () => {
   const losesFifthAdd: Node = ({ clock, others, tell }) => {
