@@ -22,7 +22,10 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
       'the token is restricted and does not permit the request, or views of this key are not counted',
     ],
     foreign_origin: [403, "the page's origin, or that of `return_to`, is not in `--allow-origin`"],
-    head_too_large: [431, 'the request line and headers exceed 16 KiB or 1,000 headers'],
+    head_too_large: [
+      431,
+      'the request line and headers are longer than 16 KiB, or there are more than 1,000 headers',
+    ],
     idempotency_key_reused: [
       422,
       'the key was used for a different request, or the client has marked this request as done',

@@ -9,6 +9,7 @@ import type { Message } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
 import { isService } from '../hosts/addresses.ts';
 import type { Hosting } from '../hosts/host.ts';
+import { isEqual } from './services.ts';
 
 /** `messages` begin after the node's first answer, and end with its second. */
 export function hasHadItsChance(
@@ -20,18 +21,38 @@ export function hasHadItsChance(
   if (!hasTimers) return true;
   // Timers that only requests have set are usually timeouts that nobody has cancelled. A node that reads the store
   // again does not rely on them.
-  if (intervalMs === 0) return messages.some(isCall(node, 'read'));
-  // Otherwise the timers must have done a whole round: every node has saved, and this node has then polled.
+  if (intervalMs === 0) return messages.some((message) => message.src === node && isRead(message));
   const byTimers = messages.slice(
     0,
     messages.findLastIndex(({ src }) => isClient(src)),
   );
-  const saves = nodeIds.map((each) => byTimers.findIndex(isCall(each, 'write', 'cas')));
-  return !saves.includes(-1) && byTimers.slice(Math.max(...saves)).some(isCall(node, 'read'));
+  return hasPolledAfterAllWrote(node, nodeIds, byTimers);
 }
 
-/** Returns a test for a request from `node` to a store that has one of these types. */
-const isCall =
-  (node: string, ...types: readonly string[]) =>
-  ({ src, dest, body }: Message): boolean =>
-    src === node && isService(dest) && types.includes(String(body['type']));
+/**
+ * Whether every node has written to a store, and `node` has then read a key that only other nodes write. A read of a
+ * key that the node writes too is no poll, because it may only prepare a cas.
+ */
+function hasPolledAfterAllWrote(
+  node: string,
+  nodeIds: readonly string[],
+  messages: readonly Message[],
+): boolean {
+  const writes = messages.filter(isWrite);
+  const isPoll = (read: Message): boolean => {
+    const ofKey = writes.filter(({ body }) => isEqual(body['key'], read.body['key']));
+    return ofKey.length > 0 && ofKey.every(({ src }) => src !== node);
+  };
+  const firstWrites = nodeIds.map((each) =>
+    messages.findIndex((message) => message.src === each && isWrite(message)),
+  );
+  if (firstWrites.includes(-1)) return false;
+  return messages
+    .slice(Math.max(...firstWrites))
+    .some((message) => message.src === node && isRead(message) && isPoll(message));
+}
+
+const isRead = ({ dest, body }: Message): boolean => isService(dest) && body['type'] === 'read';
+
+const isWrite = ({ dest, body }: Message): boolean =>
+  isService(dest) && (body['type'] === 'write' || body['type'] === 'cas');

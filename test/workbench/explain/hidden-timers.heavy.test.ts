@@ -74,11 +74,30 @@ const gossips = (everyMs: number): Node =>
     return async (heard) => Math.max(heard, await othersInStore(ports));
   });
 
-/** Saves and polls quickly, but all nodes overwrite the same key with their own totals. */
-const overwrites: Node = ({ clock, ask }) => {
+/** Answers from memory. One timer saves its total, with a write or with a read and a cas, and another one polls. */
+const savesAndPolls =
+  (saveMs: number, pollMs: number, type: 'write' | 'cas'): Node =>
+  (ports) => {
+    const { node: key, clock, ask } = ports;
+    let [own, seen] = [0, 0];
+    void every(clock, saveMs, async () => {
+      if (type === 'write') return ask('seq-kv', { type, key, value: own });
+      const from = (await ask('seq-kv', { type: 'read', key }))?.['value'] ?? 0;
+      return ask('seq-kv', { type, key, from, to: own, create_if_not_exists: true });
+    });
+    void every(clock, pollMs, async () => (seen = await othersInStore(ports)));
+    return ({ type: request, delta }) => {
+      own += Number(delta ?? 0);
+      return request === 'read' ? { type: 'read_ok', value: own + seen } : { type: 'add_ok' };
+    };
+  };
+
+/** Saves and polls quickly, but writes its own total into the keys of the others, which overwrite each other. */
+const overwrites: Node = ({ node, others, clock, ask }) => {
   let own = 0;
-  const save = (): Promise<unknown> => ask('seq-kv', { type: 'write', key: 'total', value: own });
-  void every(clock, 200, () => save().then(() => ask('seq-kv', { type: 'read', key: 'total' })));
+  const save = (): Promise<unknown> =>
+    Promise.all(others.map((key) => ask('seq-kv', { type: 'write', key, value: own })));
+  void every(clock, 200, () => save().then(() => ask('seq-kv', { type: 'read', key: node })));
   return async ({ type, delta }) => {
     if (type === 'read') return { type: 'read_ok', value: own };
     own += Number(delta);
@@ -109,6 +128,18 @@ describe.each([100, 500, 1500])('with another timer that fires every %d ms', (in
     expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'stale-read' } }]);
   });
 });
+
+test.each(['write', 'cas'] as const)(
+  'a counter that saves with %s every 2 s and polls every 5 s passes',
+  async (type) => {
+    const hostsOn = showing(2000, savesAndPolls(2000, 5000, type));
+    const { counterexamples } = await findCounterexamples(
+      { challenge, hostsOn },
+      { levels: ['required'], isSmallOnly: true },
+    );
+    expect(counterexamples.map(({ level }) => level)).not.toContain('required');
+  },
+);
 
 test('a counter whose only timer was set by a request passes if that timer polls within 10 s', async () => {
   expect((await searchPlan(oneAdd, { challenge, hostsOn: showing(0, polls(6000)) })).passed).toEqual([

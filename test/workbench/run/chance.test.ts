@@ -1,32 +1,35 @@
 import { describe, expect, test } from 'vitest';
 import { hasHadItsChance } from '../../../src/workbench/run/chance.ts';
 
-/** Decides for n0 after steps such as `n1 write`, which are requests to `seq-kv`. `ask` is the client's second request. */
+/** Decides for n0 after steps such as `n1 write KEY`, which are requests to `seq-kv`. `ask` is the client's second request. */
 function decisionAfter(steps: string, intervalMs: number): boolean {
   const messages = steps.split(', ').map((step) => {
-    const [src = '', type = ''] = step.split(' ');
+    const [src = '', type = '', key = ''] = step.split(' ');
     return step === 'ask'
       ? { src: 'c1', dest: 'n0', body: { type: 'read' } }
-      : { src, dest: 'seq-kv', body: { type } };
+      : { src, dest: 'seq-kv', body: { type, key } };
   });
   return hasHadItsChance('n0', ['n0', 'n1'], messages, { hasTimers: true, intervalMs });
 }
 
 describe('with a periodic timer, a node', () => {
   test('has had its chance if it has polled after every node has saved', () => {
-    expect(decisionAfter('n0 write, n1 cas, n0 read, ask', 200)).toBe(true);
+    expect(decisionAfter('n0 write a, n1 cas b, n0 read b, ask', 200)).toBe(true);
   });
 
   test.each([
-    ['another node has not saved', 'n0 write, n0 read, ask'],
-    ['it polled before the last node saved', 'n0 write, n0 read, n1 write, ask'],
-    ['only another node has polled', 'n0 write, n1 write, n1 read, ask'],
-    ['it only read the store for the second request', 'n0 write, n1 write, ask, n0 read'],
+    ['another node has not saved', 'n0 write a, n0 read b, ask'],
+    ['it polled before the last node saved', 'n0 write a, n0 read b, n1 write b, ask'],
+    ['it only read its own key', 'n0 write a, n1 write b, n0 read a, ask'],
+    ['it only read a shared key, which it writes too', 'n0 cas a, n1 cas a, n0 read a, ask'],
+    ['it only read a key that nobody has written', 'n0 write a, n1 write b, n0 read c, ask'],
+    ['only another node has polled', 'n0 write a, n1 write b, n1 read a, ask'],
+    ['it only read the store for the second request', 'n0 write a, n1 write b, ask, n0 read b'],
   ])('needs more time if %s', (_, steps) => {
     expect(decisionAfter(steps, 200)).toBe(false);
   });
 });
 
 test('without a periodic timer, a node has had its chance only if it has read the store again', () => {
-  expect([decisionAfter('ask, n0 read', 0), decisionAfter('n1 read, ask', 0)]).toEqual([true, false]);
+  expect([decisionAfter('ask, n0 read b', 0), decisionAfter('n1 read a, ask', 0)]).toEqual([true, false]);
 });
