@@ -26,30 +26,26 @@ export function hasHadItsChance(
     0,
     messages.findLastIndex(({ src }) => isClient(src)),
   );
-  return hasPolledAfterAllWrote(node, nodeIds, byTimers);
+  const hasWritten = byTimers.some((message) => message.src === node && isWrite(message));
+  return hasWritten && nodeIds.every((other) => other === node || hasPolled(node, other, byTimers));
 }
 
 /**
- * Whether every node has written to a store, and `node` has then read a key that only other nodes write. A read of a
- * key that the node writes too is no poll, because it may only prepare a cas.
+ * Whether `node` has read a key after `other` has written it. A read of a key that `node` writes too is no poll, because
+ * it may only prepare a cas.
  */
-function hasPolledAfterAllWrote(
-  node: string,
-  nodeIds: readonly string[],
-  messages: readonly Message[],
-): boolean {
-  const writes = messages.filter(isWrite);
-  const isPoll = (read: Message): boolean => {
-    const ofKey = writes.filter(({ body }) => isEqual(body['key'], read.body['key']));
-    return ofKey.length > 0 && ofKey.every(({ src }) => src !== node);
-  };
-  const firstWrites = nodeIds.map((each) =>
-    messages.findIndex((message) => message.src === each && isWrite(message)),
-  );
-  if (firstWrites.includes(-1)) return false;
-  return messages
-    .slice(Math.max(...firstWrites))
-    .some((message) => message.src === node && isRead(message) && isPoll(message));
+function hasPolled(node: string, other: string, messages: readonly Message[]): boolean {
+  const keysOf = (src: string, isKind: typeof isRead, from = 0): unknown[] =>
+    messages
+      .slice(from)
+      .filter((message) => message.src === src && isKind(message))
+      .map(({ body }) => body['key']);
+  const ownKeys = keysOf(node, isWrite);
+  return messages.some((message, at) => {
+    if (message.src !== other || !isWrite(message)) return false;
+    const isItsKey = (key: unknown): boolean => isEqual(key, message.body['key']);
+    return !ownKeys.some(isItsKey) && keysOf(node, isRead, at).some(isItsKey);
+  });
 }
 
 const isRead = ({ dest, body }: Message): boolean => isService(dest) && body['type'] === 'read';

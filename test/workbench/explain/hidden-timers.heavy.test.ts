@@ -133,11 +133,12 @@ test.each(['write', 'cas'] as const)(
   'a counter that saves with %s every 2 s and polls every 5 s passes',
   async (type) => {
     const hostsOn = showing(2000, savesAndPolls(2000, 5000, type));
-    const { counterexamples } = await findCounterexamples(
+    const { counterexamples, inconclusive } = await findCounterexamples(
       { challenge, hostsOn },
       { levels: ['required'], isSmallOnly: true },
     );
     expect(counterexamples.map(({ level }) => level)).not.toContain('required');
+    expect(inconclusive).toEqual([]);
   },
 );
 

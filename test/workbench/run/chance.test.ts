@@ -9,22 +9,32 @@ function decisionAfter(steps: string, intervalMs: number): boolean {
       ? { src: 'c1', dest: 'n0', body: { type: 'read' } }
       : { src, dest: 'seq-kv', body: { type, key } };
   });
-  return hasHadItsChance('n0', ['n0', 'n1'], messages, { hasTimers: true, intervalMs });
+  return hasHadItsChance('n0', ['n0', 'n1', 'n2'], messages, { hasTimers: true, intervalMs });
 }
 
 describe('with a periodic timer, a node', () => {
-  test('has had its chance if it has polled after every node has saved', () => {
-    expect(decisionAfter('n0 write a, n1 cas b, n0 read b, ask', 200)).toBe(true);
+  test('has had its chance if it has saved, and has polled what each other node has saved', () => {
+    expect(decisionAfter('n0 write a, n1 cas b, n2 write c, n0 read b, n0 read c, ask', 200)).toBe(true);
   });
 
   test.each([
-    ['another node has not saved', 'n0 write a, n0 read b, ask'],
-    ['it polled before the last node saved', 'n0 write a, n0 read b, n1 write b, ask'],
-    ['it only read its own key', 'n0 write a, n1 write b, n0 read a, ask'],
-    ['it only read a shared key, which it writes too', 'n0 cas a, n1 cas a, n0 read a, ask'],
-    ['it only read a key that nobody has written', 'n0 write a, n1 write b, n0 read c, ask'],
-    ['only another node has polled', 'n0 write a, n1 write b, n1 read a, ask'],
-    ['it only read the store for the second request', 'n0 write a, n1 write b, ask, n0 read b'],
+    ['it has not saved', 'n1 write b, n2 write c, n0 read b, n0 read c, ask'],
+    ['another node has not saved', 'n0 write a, n1 write b, n0 read b, n0 read c, ask'],
+    ['it has polled only one of the others', 'n0 write a, n1 write b, n2 write c, n0 read b, ask'],
+    [
+      'it polled a key before its node saved',
+      'n0 write a, n1 write b, n2 write x, n0 read b, n0 read c, n2 write c, ask',
+    ],
+    ['it only read its own key', 'n0 write a, n1 write b, n2 write c, n0 read a, ask'],
+    ['it only read a shared key, which it writes too', 'n0 cas a, n1 cas a, n2 cas a, n0 read a, ask'],
+    [
+      'another node has done a part of the polling',
+      'n0 write a, n1 write b, n2 write c, n0 read b, n1 read c, ask',
+    ],
+    [
+      'it only read the store for the second request',
+      'n0 write a, n1 write b, n2 write c, ask, n0 read b, n0 read c',
+    ],
   ])('needs more time if %s', (_, steps) => {
     expect(decisionAfter(steps, 200)).toBe(false);
   });
