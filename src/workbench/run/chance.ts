@@ -26,15 +26,18 @@ export function hasHadItsChance(
     0,
     messages.findLastIndex(({ src }) => isClient(src)),
   );
-  const hasWritten = byTimers.some((message) => message.src === node && isWrite(message));
-  return hasWritten && nodeIds.every((other) => other === node || hasPolled(node, other, byTimers));
+  const savedAt = byTimers.findIndex((message) => message.src === node && isWrite(message));
+  const others = nodeIds.filter((other) => other !== node);
+  return (
+    savedAt !== -1 && others.length > 0 && others.every((other) => hasPolled(node, other, byTimers, savedAt))
+  );
 }
 
 /**
- * Whether `node` has read a key after `other` has written it. A read of a key that `node` writes too is no poll, because
- * it may only prepare a cas.
+ * Whether `node` has read a key after `other` has written it, and after its own write at `savedAt`. A read of a key
+ * that `node` writes too is no poll, because it may only prepare a cas.
  */
-function hasPolled(node: string, other: string, messages: readonly Message[]): boolean {
+function hasPolled(node: string, other: string, messages: readonly Message[], savedAt: number): boolean {
   const keysOf = (src: string, isKind: typeof isRead, from = 0): unknown[] =>
     messages
       .slice(from)
@@ -44,7 +47,7 @@ function hasPolled(node: string, other: string, messages: readonly Message[]): b
   return messages.some((message, at) => {
     if (message.src !== other || !isWrite(message)) return false;
     const isItsKey = (key: unknown): boolean => isEqual(key, message.body['key']);
-    return !ownKeys.some(isItsKey) && keysOf(node, isRead, at).some(isItsKey);
+    return !ownKeys.some(isItsKey) && keysOf(node, isRead, Math.max(at, savedAt)).some(isItsKey);
   });
 }
 

@@ -13,7 +13,7 @@ function decisionAfter(steps: string, intervalMs: number): boolean {
 }
 
 describe('with a periodic timer, a node', () => {
-  test('has had its chance if it has saved, and has polled what each other node has saved', () => {
+  test('has had its chance if it has saved, and has then polled a key of each other node', () => {
     expect(decisionAfter('n0 write a, n1 cas b, n2 write c, n0 read b, n0 read c, ask', 200)).toBe(true);
   });
 
@@ -25,6 +25,7 @@ describe('with a periodic timer, a node', () => {
       'it polled a key before its node saved',
       'n0 write a, n1 write b, n2 write x, n0 read b, n0 read c, n2 write c, ask',
     ],
+    ['it polled before it saved', 'n1 write b, n2 write c, n0 read b, n0 read c, n0 write a, ask'],
     ['it only read its own key', 'n0 write a, n1 write b, n2 write c, n0 read a, ask'],
     ['it only read a shared key, which it writes too', 'n0 cas a, n1 cas a, n2 cas a, n0 read a, ask'],
     [
