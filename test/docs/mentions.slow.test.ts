@@ -134,9 +134,18 @@ test('the docs mention exactly the environment variables that the programs, scri
   const ofCompose = filesBelow('deploy')
     .filter((path) => basename(path).startsWith('compose.'))
     .flatMap((path) => [...read(path).matchAll(/\$\{([A-Z_]+):-/g)].map(([, name = '']) => name));
+  const ofUnit = read('deploy/g-counter-server.service').match(/(?<=^ExecStart=.*\$)[A-Z_]+/gm) ?? [];
   const ofWorkbench =
     read('src/workbench/hosts/program-hosts.ts').match(/(?<=environment\[')WORKBENCH_\w+/g) ?? [];
-  const known = sorted([...ofWorkbench, ...ofServer, ...ofScript, ...ofMake, ...ofTests, ...ofCompose]);
+  const known = sorted([
+    ...ofWorkbench,
+    ...ofServer,
+    ...ofScript,
+    ...ofMake,
+    ...ofTests,
+    ...ofCompose,
+    ...ofUnit,
+  ]);
   const code = [...spansOf(allText), ...commandsIn(allText)].join('\n');
   const written = [
     ...[...code.matchAll(/\$([A-Z][A-Z_]+)|\b([A-Z][A-Z_]+)=/g)].map(([, used, set]) => used ?? set ?? ''),
