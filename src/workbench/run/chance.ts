@@ -3,25 +3,23 @@
  *
  * Lockstep only sees the next timer of each node, so a periodic timer can hide a slower one that polls, saves or
  * gossips. No number of intervals rules that out, and so the decision rests on what the nodes have done while they
- * waited. One more read of the store is not enough, because another node may not have saved its total yet.
+ * waited. One more read of the store is not enough, because another node may not have saved its total yet, or because
+ * only a timer's write makes the reads fresh.
  */
 import type { Message } from '../../common/message.ts';
 import { isClient } from '../../common/sim/network.ts';
 import { isService } from '../hosts/addresses.ts';
-import type { Hosting } from '../hosts/host.ts';
 import { isEqual } from './services.ts';
 
-/** `messages` begin after the node's first answer, and end with its second. */
+/**
+ * Whether `node` has written to the store, and has then polled a key that each other node has written. `messages` begin
+ * after the node's first answer, and end with its second.
+ */
 export function hasHadItsChance(
   node: string,
   nodeIds: readonly string[],
   messages: readonly Message[],
-  { hasTimers, intervalMs }: Pick<Hosting, 'hasTimers' | 'intervalMs'>,
 ): boolean {
-  if (!hasTimers) return true;
-  // Timers that only requests have set are usually timeouts that nobody has cancelled. A node that reads the store
-  // again does not rely on them.
-  if (intervalMs === 0) return messages.some((message) => message.src === node && isRead(message));
   const byTimers = messages.slice(
     0,
     messages.findLastIndex(({ src }) => isClient(src)),

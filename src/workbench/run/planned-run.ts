@@ -514,11 +514,11 @@ class PlannedRun {
     };
     const ms = Math.min(FULL_SETTLE_MS, Math.max(RECHECK_MS, 2 * (this.#hosting.intervalMs ?? Infinity)));
     let hasLasted = await isUnchangedAfter(ms);
-    const isFinal = ms === FULL_SETTLE_MS || this.#options.isShrinking === true;
+    const isFinal = ms === FULL_SETTLE_MS || !this.#hosting.hasTimers || this.#options.isShrinking === true;
     const since = deliveriesIn(this.#recorder.events.slice(trace.events.length)).map(
       ({ message }) => message,
     );
-    if (hasLasted && !isFinal && !hasHadItsChance(answer.node, this.#nodeIds, since, this.#hosting))
+    if (hasLasted && !isFinal && !hasHadItsChance(answer.node, this.#nodeIds, since))
       hasLasted = await isUnchangedAfter(FULL_SETTLE_MS - ms);
     this.#finalTrace = { ...trace, hasLasted };
   }

@@ -142,14 +142,17 @@ test.each(['write', 'cas'] as const)(
   },
 );
 
-test('a counter whose only timer was set by a request passes if that timer polls within 10 s', async () => {
-  expect((await searchPlan(oneAdd, { challenge, hostsOn: showing(0, polls(6000)) })).passed).toEqual([
-    oneAdd,
-  ]);
+test.each([
+  ['polls', polls],
+  ['writes a barrier', hasSlowBarrier],
+  ['gossips', gossips],
+])('a counter whose only timer was set by a request passes if that timer %s within 10 s', async (_, node) => {
+  const hostsOn = showing(0, node(6000));
+  expect((await searchPlan(oneAdd, { challenge, hostsOn })).passed).toEqual([oneAdd]);
 });
 
 test.each([
-  ['reads the store again, and has no periodic timer', readsStale, 0, Infinity],
+  ['only has timeouts, which have expired', readsStale, 0, 1000],
   ['has polled after every node has saved', overwrites, 200, Infinity],
   ['has no timer left', polls(4000, 1), 200, 1000],
 ])('a buggy counter fails without the full 10 s if it %s', async (_, node, intervalMs, timersEndMs) => {

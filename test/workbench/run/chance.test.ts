@@ -2,19 +2,19 @@ import { describe, expect, test } from 'vitest';
 import { hasHadItsChance } from '../../../src/workbench/run/chance.ts';
 
 /** Decides for n0 after steps such as `n1 write KEY`, which are requests to `seq-kv`. `ask` is the client's second request. */
-function decisionAfter(steps: string, intervalMs: number): boolean {
+function decisionAfter(steps: string): boolean {
   const messages = steps.split(', ').map((step) => {
     const [src = '', type = '', key = ''] = step.split(' ');
     return step === 'ask'
       ? { src: 'c1', dest: 'n0', body: { type: 'read' } }
       : { src, dest: 'seq-kv', body: { type, key } };
   });
-  return hasHadItsChance('n0', ['n0', 'n1', 'n2'], messages, { hasTimers: true, intervalMs });
+  return hasHadItsChance('n0', ['n0', 'n1', 'n2'], messages);
 }
 
-describe('with a periodic timer, a node', () => {
+describe('a node that has given a wrong answer', () => {
   test('has had its chance if it has saved, and has then polled a key of each other node', () => {
-    expect(decisionAfter('n0 write a, n1 cas b, n2 write c, n0 read b, n0 read c, ask', 200)).toBe(true);
+    expect(decisionAfter('n0 write a, n1 cas b, n2 write c, n0 read b, n0 read c, ask')).toBe(true);
   });
 
   test.each([
@@ -37,10 +37,6 @@ describe('with a periodic timer, a node', () => {
       'n0 write a, n1 write b, n2 write c, ask, n0 read b, n0 read c',
     ],
   ])('needs more time if %s', (_, steps) => {
-    expect(decisionAfter(steps, 200)).toBe(false);
+    expect(decisionAfter(steps)).toBe(false);
   });
-});
-
-test('without a periodic timer, a node has had its chance only if it has read the store again', () => {
-  expect([decisionAfter('ask, n0 read b', 0), decisionAfter('n1 read a, ask', 0)]).toEqual([true, false]);
 });
