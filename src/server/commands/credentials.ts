@@ -82,7 +82,7 @@ export class Credentials {
       if (latest === undefined) return;
       if (!hasFiles) return this.#logs.info(`${name} stays as it is, because ${restart}`);
       use(latest);
-      const except = variables.length === 0 ? '' : ` from its files only: ${restart}`;
+      const except = variables.length === 0 ? '' : `, but ${restart}`;
       this.#logs.info(`${name} has been read again${except}`);
     } catch (error) {
       this.#logs.error(

@@ -18,7 +18,7 @@ import { Certificate } from '../../support/process/tls.ts';
 const FULL = 'the-token-of-the-server';
 
 const READ_AGAIN =
-  'info: the list of tokens and keys has been read again from its files only: changing TOKEN in the environment needs a restart';
+  'info: the list of tokens and keys has been read again, but changing TOKEN in the environment needs a restart';
 
 /** A temporary file of tokens or keys, which a test can rewrite. */
 class TokensFile {
