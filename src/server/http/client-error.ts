@@ -1,5 +1,6 @@
 /**
- * Answers requests that reach no route: those that Node's HTTP parser rejects, those that arrive too slowly, and CONNECT.
+ * Answers requests that reach no route: those that Node's HTTP parser rejects, those that arrive too slowly or have too
+ * many headers, and CONNECT.
  *
  * The response has the same form as any other error, and the connection is closed afterwards. Node can report several
  * errors for one connection, such as a timeout after a malformed request, and only the first of them is answered.

@@ -254,6 +254,7 @@ export class HttpServer {
       server.on(event, (request: IncomingMessage, response: ServerResponse) =>
         boundary.run(request.socket, () => {
           connections.addRequest(request, response);
+          // `rawHeaders` has two entries for each header: its name and its value.
           if (request.rawHeaders.length > 2 * MAX_HEADERS)
             clientErrors.answer(TOO_MANY_HEADERS, request.socket);
           else answer(request, response);
