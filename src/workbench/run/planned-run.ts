@@ -264,6 +264,7 @@ class PlannedRun {
     if (this.#load !== undefined) return this.#finishLoad(this.#load, settleMs);
     this.#recorder.note({ kind: 'settle', ms: settleMs });
     await this.#settle(settleMs, { isFull: settleMs >= FULL_SETTLE_MS });
+    await this.#letLoopsSleep();
     const { hasTimers, pendingMs = 0, realClock } = this.#hosting;
     this.#timers = { hasTimers, pendingMs };
     // Read from one node at a time, so that no node's timeout fires while it waits for other nodes that are busy.
@@ -483,6 +484,16 @@ class PlannedRun {
   }
 
   /**
+   * A loop that sleeps and then waits for a reply has no timer until the reply arrives, and in lockstep all nodes reach
+   * that point together. So if a periodic timer seems to have ended, the nodes get a moment to set it again.
+   */
+  async #letLoopsSleep(): Promise<void> {
+    if (!this.#hosting.intervalMs) return;
+    for (let ms = 0; ms < GRACE_MS && !this.#hosting.hasTimers; ms += LATENCY_MS)
+      await pause(this.#clock, LATENCY_MS);
+  }
+
+  /**
    * Sends the final request to a node, repeatedly if the node returns its data in parts. It starts from the beginning,
    * like a new client, and ignores what the reads in the plan have returned.
    */
@@ -514,7 +525,7 @@ class PlannedRun {
     };
     const ms = Math.min(FULL_SETTLE_MS, Math.max(RECHECK_MS, 2 * (this.#hosting.intervalMs ?? Infinity)));
     let hasLasted = await isUnchangedAfter(ms);
-    const isFinal = ms === FULL_SETTLE_MS || !this.#hosting.hasTimers || this.#options.isShrinking === true;
+    const isFinal = ms === FULL_SETTLE_MS || this.#options.isShrinking === true;
     const since = deliveriesIn(this.#recorder.events.slice(trace.events.length)).map(
       ({ message }) => message,
     );

@@ -4,6 +4,7 @@ import { type Clock, pause } from '../../../src/common/runtime/clock.ts';
 import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { planFrom } from '../../../src/workbench/run/plan.ts';
+import { runPlan } from '../../../src/workbench/run/planned-run.ts';
 import { hosted, lighter, type Node, type Ports } from '../challenges/nodes.ts';
 
 const challenge = lighter('4');
@@ -151,24 +152,79 @@ test.each([
   expect((await searchPlan(oneAdd, { challenge, hostsOn })).passed).toEqual([oneAdd]);
 });
 
-test.each([
-  ['only has timeouts, which have expired', readsStale, 0, 1000],
-  ['has polled after every node has saved', overwrites, 200, Infinity],
-  ['has no timer left', polls(4000, 1), 200, 1000],
-])('a buggy counter fails without the full 10 s if it %s', async (_, node, intervalMs, timersEndMs) => {
+/** Has one loop, and so no timer while that loop waits for the store. Only its rare barrier makes the reads fresh. */
+const loopsAndWaits =
+  (sleepMs: number): HostsOn =>
+  (clock) => {
+    let sleepers = 0;
+    const loop = async (ports: Ports): Promise<never> => {
+      for (let round = 1; ; round++) {
+        sleepers++;
+        await pause(clock, sleepMs);
+        sleepers--;
+        for (let beat = 0; beat < 5; beat++)
+          await ports.ask('lin-kv', { type: 'write', key: ports.node, value: beat });
+        if (round % 150 === 0) await barrier(ports);
+      }
+    };
+    const node = counter((ports) => {
+      void loop(ports);
+      return () => othersInStore(ports);
+    });
+    return {
+      ...showing(sleepMs, node)(clock),
+      get hasTimers() {
+        return sleepers > 0;
+      },
+    };
+  };
+
+// The sleeps differ by 1 ms, so that some of the loops are waiting for the store whenever the run looks for timers.
+describe.each(Array.from({ length: 12 }, (_, index) => 20 + index))(
+  'a counter whose only loop sleeps for %d ms and then waits for the store',
+  (sleepMs) => {
+    const hostsOn = loopsAndWaits(sleepMs);
+
+    test('counts as having timers at the final reads', async () => {
+      const trace = await runPlan(oneAdd, {
+        cluster: challenge,
+        hostsOn,
+        settleMs: 1000,
+        storeModel: 'stalest',
+      });
+      expect(trace.hasTimers).toBe(true);
+    });
+
+    test('passes', async () => {
+      const inRealTime: HostsOn = (clock) => ({ ...hostsOn(clock), hasTimers: true });
+      expect((await searchPlan(oneAdd, { challenge, hostsOn, inRealTime })).passed).toEqual([oneAdd]);
+    });
+  },
+);
+
+test('a buggy counter fails without the full 10 s if it has polled after every node has saved', async () => {
   const clocks: Clock[] = [];
   const hostsOn: HostsOn = (clock) => {
     clocks.push(clock);
-    return {
-      ...showing(intervalMs, node)(clock),
-      get hasTimers() {
-        return clock.nowMs() < timersEndMs;
-      },
-    };
+    return showing(200, overwrites)(clock);
   };
   const { counterexamples } = await searchPlan(oneAdd, { challenge, hostsOn });
   expect(counterexamples).toMatchObject([{ level: 'required' }]);
   expect(Math.max(...clocks.map((clock) => clock.nowMs()))).toBeLessThan(5000);
+});
+
+test.each([
+  ['reads stale values, and only has timeouts', readsStale, 0],
+  ['polls only once', polls(4000, 1), 200],
+])('a counter that %s fails if its timers end', async (_, node, intervalMs) => {
+  const hostsOn: HostsOn = (clock) => ({
+    ...showing(intervalMs, node)(clock),
+    get hasTimers() {
+      return clock.nowMs() < 2000;
+    },
+  });
+  const { counterexamples } = await searchPlan(oneAdd, { challenge, hostsOn });
+  expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'stale-read' } }]);
 });
 
 test('the example for a buggy counter that gossips slowly beside a faster timer also fails when it runs alone', async () => {
