@@ -485,10 +485,11 @@ class PlannedRun {
 
   /**
    * A loop that sleeps and then waits for a reply has no timer until the reply arrives, and in lockstep all nodes reach
-   * that point together. So if a periodic timer seems to have ended, the nodes get a moment to set it again.
+   * that point together. So if the nodes have set timers but have none now, they get a moment to set one again.
    */
   async #letLoopsSleep(): Promise<void> {
-    if (!this.#hosting.intervalMs) return;
+    const { shortestTimerMs = Infinity } = this.#hosting;
+    if (shortestTimerMs === Infinity) return;
     for (let ms = 0; ms < GRACE_MS && !this.#hosting.hasTimers; ms += LATENCY_MS)
       await pause(this.#clock, LATENCY_MS);
   }

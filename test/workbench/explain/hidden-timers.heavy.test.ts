@@ -172,7 +172,9 @@ const loopsAndWaits =
       return () => othersInStore(ports);
     });
     return {
-      ...showing(sleepMs, node)(clock),
+      // Lockstep sees no interval if a loop sets its timer when a reply arrives.
+      ...showing(0, node)(clock),
+      shortestTimerMs: sleepMs,
       get hasTimers() {
         return sleepers > 0;
       },
