@@ -99,7 +99,9 @@ class Session {
       let sent = 0;
       const sendPiece = (piece: number): void => {
         const end = piece === pieces ? bytes.length : sent + below(random, bytes.length - sent + 1);
-        const isWritten = socket.write(bytes.subarray(sent, end));
+        // Empty pieces are skipped, because Node.js fails an internal assertion if `sendAlert` runs while an empty
+        // write is in progress.
+        const isWritten = end === sent || socket.write(bytes.subarray(sent, end));
         sent = end;
         if (piece < pieces) {
           if (isWritten) setImmediate(sendPiece, piece + 1);

@@ -80,7 +80,11 @@ export function sendCorruptRecord(socket: Socket): void {
   tcpSockets.get(socket)?.write(CORRUPT_RECORD);
 }
 
-/** Sends a fatal TLS alert. Node.js has no method for that, but it answers a corrupt record with such an alert. */
+/**
+ * Sends a fatal TLS alert. Node.js has no method for that, but it answers a corrupt record with such an alert. The
+ * socket must have no empty write in progress: Node.js does not queue the alert behind such a write, and fails an
+ * internal assertion.
+ */
 export function sendAlert(socket: Socket): void {
   const wire = wires.get(socket);
   if (wire === undefined) throw new Error('open the socket with `canAlert`');
