@@ -22,6 +22,7 @@ try {
     const response = await new Promise((resolve, reject) => {
       request(url, { method: 'POST', path, headers }, resolve)
         .on('error', reject)
+        .on('socket', (socket) => socket.off('error', close).on('error', close))
         .end(JSON.stringify({ nodes, floor }));
     });
     const body = await text(response);
@@ -30,6 +31,15 @@ try {
   console.log(`merged ${counters.length} counters`);
 } catch (error) {
   fail(`${String(error)}; it is safe to run this script again`);
+}
+
+/**
+ * Closes a socket at an error, which would end the script if it came after the response.
+ *
+ * @this {import('node:net').Socket}
+ */
+function close() {
+  this.destroy();
 }
 
 /** @param {string} why */

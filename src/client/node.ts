@@ -6,6 +6,7 @@
  */
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { Agent as SecureAgent, request as secureRequest } from 'node:https';
+import type { Socket } from 'node:net';
 import type { ClientOptions } from './client.ts';
 import type { HttpResponse } from './platform.ts';
 
@@ -34,8 +35,14 @@ export const nodeFetch: NonNullable<ClientOptions['fetch']> = (url, { method, he
       ? secureRequest(url, { ...options, agent: secureAgent }, onResponse)
       : request(url, { ...options, agent }, onResponse);
     sent.on('error', fail).on('close', onClose);
+    // Node removes its own listener after the response, and a later error of the socket would end the user's program.
+    sent.on('socket', (socket) => socket.off('error', closeSocket).on('error', closeSocket));
     sent.end(body);
   });
+
+function closeSocket(this: Socket): void {
+  this.destroy();
+}
 
 /** Wraps a `node:http` response in those parts of the `Response` interface that the client uses. */
 class NodeResponse implements HttpResponse {
@@ -59,10 +66,14 @@ class NodeResponse implements HttpResponse {
   }
 
   async text(): Promise<string> {
-    let text = '';
-    this.#response.setEncoding('utf8');
-    for await (const chunk of this.#response) text += chunk;
-    return text;
+    // One buffer that grows takes memory in proportion to the body's length, however small its pieces are.
+    let bytes = Buffer.alloc(0);
+    let length = 0;
+    for await (const piece of this.#response as AsyncIterable<Buffer>) {
+      if (length + piece.length > bytes.length) bytes = Buffer.concat([bytes], 2 * length + piece.length);
+      length += piece.copy(bytes, length);
+    }
+    return bytes.toString('utf8', 0, length);
   }
 }
 

@@ -7,7 +7,8 @@ import {
   type RequestOptions,
 } from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
-import type { Readable } from 'node:stream';
+import type { Duplex, Readable } from 'node:stream';
+import { ByteCollector } from './byte-collector.ts';
 import { asError } from './error.ts';
 
 /** The options of a request. It uses TLS if `agent` is an `https.Agent`. */
@@ -46,7 +47,7 @@ export function exchange(
     const fail = (error: Error): void =>
       reject(signal.aborted ? new LateError(`no response within ${timeoutMs} ms`) : withMessage(error));
     const outgoing = begin({ ...request, signal });
-    outgoing.on('error', fail);
+    outgoing.on('error', fail).on('socket', closeOnError);
     // If the peer answers with something that is not HTTP, `close` may be the only event. Once an HTTP response has
     // started, reading its body reports any failure instead.
     const onClose = (): void => fail(new Error('the connection was closed'));
@@ -62,6 +63,18 @@ export function exchange(
   });
 }
 
+/**
+ * Makes every error of a socket close it. Node.js removes its own listener after the response, and a later error, such
+ * as a TLS alert or the failure of a waiting write, would end the process. A socket that is reused keeps one listener.
+ */
+function closeOnError(socket: Duplex): void {
+  socket.off('error', close).on('error', close);
+}
+
+function close(this: Duplex): void {
+  this.destroy();
+}
+
 /** If every address of a host name fails, Node.js reports an AggregateError whose own message is empty. */
 function withMessage(error: Error): Error {
   if (error instanceof AggregateError)
@@ -71,14 +84,12 @@ function withMessage(error: Error): Error {
 
 /** Resolves with the text of a stream. Rejects with its error, or with an Error if it has more than `maxBytes`. */
 export async function boundedText(stream: Readable, maxBytes: number): Promise<string> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
+  const body = new ByteCollector(maxBytes);
   for await (const chunk of stream) {
     if (!Buffer.isBuffer(chunk))
       throw new TypeError('expected a stream of bytes, but the stream has a text encoding');
-    chunks.push(chunk);
-    bytes += chunk.length;
-    if (bytes > maxBytes) throw new Error('its response is too long');
+    if (body.length + chunk.length > maxBytes) throw new Error('its response is too long');
+    body.add(chunk);
   }
-  return Buffer.concat(chunks).toString();
+  return body.take().toString();
 }

@@ -74,7 +74,7 @@ export function closeTcp(socket: Socket): void {
 }
 
 /** A TLS record with application data, which fails its integrity check. */
-const CORRUPT_RECORD = Buffer.concat([Buffer.from([23, 3, 3, 0, 40]), Buffer.alloc(40)]);
+export const CORRUPT_RECORD = Buffer.concat([Buffer.from([23, 3, 3, 0, 40]), Buffer.alloc(40)]);
 
 export function sendCorruptRecord(socket: Socket): void {
   tcpSockets.get(socket)?.write(CORRUPT_RECORD);

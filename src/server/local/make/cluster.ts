@@ -4,10 +4,11 @@
  * It sends plain requests, so that readers can repeat each one with curl. The package's client is not used, because it
  * would combine increments and add idempotency keys. Every request and every wait has a timeout.
  */
-import { request } from 'node:http';
-import { text as textOf } from 'node:stream/consumers';
+import { Agent } from 'node:http';
+import { urlToHttpOptions } from 'node:url';
 import { pause } from '../../../common/runtime/clock.ts';
 import { asError } from '../../../common/runtime/error.ts';
+import { exchange } from '../../../common/runtime/http-exchange.ts';
 import { isObject, parseJson } from '../../../common/runtime/json.ts';
 import { systemClock } from '../../../common/runtime/system.ts';
 import { type Deployment, Failure, type Server } from './deployment.ts';
@@ -20,7 +21,7 @@ interface Answer {
   readonly text: string;
 }
 
-const REQUEST_MS = 10_000;
+const LIMITS = { timeoutMs: 10_000, maxBytes: 2 ** 27 };
 /** How long to wait for an expected state. After a partition, servers can take half a minute to retry each other. */
 const TIMEOUT_MS = 60_000;
 const INTERVAL_MS = 50;
@@ -116,19 +117,10 @@ export class Cluster {
       ...(body !== undefined && { 'content-type': 'application/json' }),
       ...(token !== undefined && { authorization: `Bearer ${token}` }),
     };
-    const signal = AbortSignal.timeout(REQUEST_MS);
-    return new Promise((resolve, reject) => {
-      const asked = request(`${url}${path}`, { method, headers, agent: false, signal }, (response) => {
-        const { statusCode: status = 0 } = response;
-        const isOk = status < 300;
-        textOf(response).then(
-          (text) => resolve({ isOk, json: jsonOf(text), text: isOk ? text : `${status} ${text}` }),
-          reject,
-        );
-      });
-      asked.once('error', reject);
-      asked.end(body === undefined ? undefined : JSON.stringify(body));
-    });
+    const request = { ...urlToHttpOptions(new URL(url + path)), method, headers, agent: new Agent() };
+    const { status, text } = await exchange(request, body === undefined ? '' : JSON.stringify(body), LIMITS);
+    const isOk = status < 300;
+    return { isOk, json: jsonOf(text), text: isOk ? text : `${status} ${text}` };
   }
 }
 
