@@ -16,15 +16,15 @@ const MAX_COMPARED = 4096;
 /**
  * Resolves with the `limit` largest balances, largest first, with ties sorted by key. The list is shorter if the rest
  * cannot be determined from the `MAX_COMPARED` largest counters. Rejects with an ApiError if the store is overloaded or
- * unavailable.
+ * unavailable. `largest` resolves with a given number of the largest counters among those to compare.
  */
 export async function largestBalances(
   store: Store,
-  prefix: string,
+  largest: (count: number) => Promise<readonly NamedCounter[]>,
   limit: number,
 ): Promise<readonly Balance[]> {
   for (let compared = 2 * limit; ; compared = Math.min(4 * compared, MAX_COMPARED)) {
-    const found = await store.largest(prefix, compared);
+    const found = await largest(compared);
     const keys = found.map(({ key }) => key).filter((key) => !key.endsWith(UNDONE));
     const all = await Promise.all(keys.map((key) => balanceOf(store, key)));
     // A balance never exceeds its counter's value. So no counter that we have not fetched can have a balance above the

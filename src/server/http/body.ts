@@ -7,12 +7,15 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { MAX_MESSAGE_BYTES } from '../cluster/net/http-transport.ts';
+import { ByteCollector } from '../../common/runtime/byte-collector.ts';
 import { DecodeError } from '../../common/runtime/decode.ts';
 import { parseJson } from '../../common/runtime/json.ts';
 import { utf8Text } from '../../common/runtime/utf8.ts';
 import { ApiError } from '../store/api-error.ts';
+import { OVERLOADED } from './errors.ts';
 import { fieldsIn } from './fields.ts';
 import type { Schema } from './shape.ts';
+import type { Transfers } from './transfers.ts';
 
 export const MAX_BODY_BYTES = 65_536;
 /**
@@ -30,13 +33,14 @@ export const maxMergeBytesOf = (maxNodes: number): number => MAX_BODY_BYTES + ma
 
 /**
  * Resolves with the raw body of a request. Its content type must be JSON or, if `canBeForm` is true, a URL-encoded
- * form. Rejects with an ApiError if it has another type or is longer than `maxBytes`.
+ * form. Rejects with an ApiError if it has another type, is longer than `maxBytes`, or is given up by `transfers`.
  */
 export const readBody = (
   request: IncomingMessage,
+  transfers: Transfers,
   canBeForm = false,
   maxBytes = MAX_BODY_BYTES,
-): Promise<Buffer> => readBytes(request, maxBytes, canBeForm ? checkFields : checkJson);
+): Promise<Buffer> => readBytes(request, transfers, maxBytes, canBeForm ? checkFields : checkJson);
 
 /**
  * Parses a body from `readBody` as JSON or as a form. An empty body gives `{}`. Throws an ApiError if it is malformed.
@@ -73,9 +77,9 @@ const isOfType = (type: RegExp, { headers }: IncomingMessage): boolean =>
 const JSON_TYPE = /^application\/json\s*(?:;|$)/i;
 const FORM_TYPE = /^application\/x-www-form-urlencoded\s*(?:;|$)/i;
 
-/** Resolves with the body of a peer's request. Rejects with an ApiError if it is too long or compressed. */
-export async function readMessage(request: IncomingMessage): Promise<string> {
-  return (await readBytes(request, MAX_MESSAGE_BYTES, () => {})).toString();
+/** Resolves with the body of a peer's request. Rejects with an ApiError if it is too long, compressed or given up. */
+export async function readMessage(request: IncomingMessage, transfers: Transfers): Promise<string> {
+  return (await readBytes(request, transfers, MAX_MESSAGE_BYTES, () => {})).toString();
 }
 
 /** Throws an ApiError if the body has a content encoding such as gzip, or a transfer encoding other than chunked. */
@@ -97,42 +101,64 @@ function checkCodings({ headers }: IncomingMessage): void {
 
 /**
  * Resolves with the body of a request. Calls `check` when the first bytes arrive, and rejects with any error that it
- * throws. Rejects with an ApiError if the body is compressed or longer than `maxBytes`.
+ * throws. Rejects with an ApiError if the body is compressed or longer than `maxBytes`, or if `transfers` gives it up.
+ * The rest of a body that was given up is read and discarded first, because a client that is still sending might never
+ * see the error.
  */
 function readBytes(
   request: IncomingMessage,
+  transfers: Transfers,
   maxBytes: number,
   check: (request: IncomingMessage) => void,
 ): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    const chunks: Buffer[] = [];
+    const { socket } = request;
+    const declaredBytes = Number(request.headers['content-length'] ?? Infinity);
+    /** Undefined once the body has been discarded. */
+    let body: ByteCollector | undefined = new ByteCollector(Math.min(declaredBytes, maxBytes));
     let received = 0;
     const tooLong = (): ApiError =>
       new ApiError('body_too_large', `the body is longer than ${maxBytes} bytes`);
-    request.on('data', (chunk: Buffer) => {
-      try {
-        if (received === 0) {
-          checkCodings(request);
-          check(request);
-        }
-      } catch (error) {
-        reject(error);
+    const discard = (): void => {
+      body = undefined;
+      transfers.releaseBody(socket);
+    };
+    const stop = (): void => {
+      discard();
+      // The listeners would keep the promise, and with it the body, for as long as the response is unread.
+      request.off('data', onData).off('end', onEnd).off('error', fail);
+    };
+    const fail = (error: unknown): void => {
+      reject(error);
+      stop();
+    };
+    const add = (chunk: Buffer): void => {
+      if (received === 0) {
+        checkCodings(request);
+        check(request);
       }
       received += chunk.length;
-      if (received <= maxBytes) chunks.push(chunk);
-      else if (received > maxBytes + MAX_DROPPED_BYTES) reject(tooLong());
-    });
-    request.on('end', () => {
-      if (received > maxBytes) return reject(tooLong());
-      // Nearly every body arrives in one piece, which needs no copy.
-      const [first = NOTHING] = chunks;
-      resolve(chunks.length > 1 ? Buffer.concat(chunks) : first);
-    });
-    request.on('error', reject);
+      if (received > maxBytes + MAX_DROPPED_BYTES) throw tooLong();
+      if (received > maxBytes) discard();
+      if (body === undefined) return;
+      body.add(chunk);
+      if (received < declaredBytes) transfers.holdBody(socket, body.capacity, discard);
+    };
+    const onData = (chunk: Buffer): void => {
+      try {
+        add(chunk);
+      } catch (error) {
+        fail(error);
+      }
+    };
+    const onEnd = (): void => {
+      if (body === undefined) return fail(received > maxBytes ? tooLong() : OVERLOADED);
+      resolve(body.take());
+      stop();
+    };
+    request.on('data', onData).on('end', onEnd).on('error', fail);
   });
 }
-
-const NOTHING = Buffer.alloc(0);
 
 /**
  * Converts a URL-encoded form to the object that the equivalent JSON body would give. Throws an ApiError if a field

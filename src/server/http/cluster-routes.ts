@@ -251,8 +251,8 @@ export const discovery = route('GET /discovery', {
 export const peer = route(`POST ${PEER_PATH}`, {
   name: 'peer',
   needs: 'cluster',
-  async handle({ cluster }, { request }) {
-    const text = await readMessage(request);
+  async handle({ cluster, transfers }, { request }) {
+    const text = await readMessage(request, transfers);
     try {
       const { remoteAddress } = request.socket;
       if (remoteAddress === undefined) {

@@ -8,14 +8,17 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Boundary } from './boundary.ts';
 import { Intake } from './intake.ts';
+import type { Transfers } from './transfers.ts';
 
 export class Connections {
   readonly #intakes = new Map<Duplex, Intake>();
   /** Connections without a completed TLS handshake, by the client's address and port. */
   readonly #handshakes = new Map<string, Socket>();
   readonly #boundary: Boundary;
+  readonly #transfers: Transfers;
 
-  constructor(boundary: Boundary) {
+  constructor(boundary: Boundary, transfers: Transfers) {
+    this.#transfers = transfers;
     this.#boundary = boundary;
   }
 
@@ -38,7 +41,10 @@ export class Connections {
     socket.prependListener('error', () => socket.destroy());
     this.#handshakes.delete(clientOf(socket));
     this.#intakes.set(socket, new Intake(socket, this.#boundary));
-    socket.on('close', () => this.#intakes.delete(socket));
+    socket.on('close', () => {
+      this.#intakes.delete(socket);
+      this.#transfers.forget(socket);
+    });
   }
 
   addRequest(request: IncomingMessage, response: ServerResponse): void {
@@ -55,11 +61,14 @@ export class Connections {
     return this.#intakes.get(socket)?.response;
   }
 
-  /** Closes the connections without a pending response, including those that never carried a request. */
+  /** Closes each connection as soon as it has no pending response, including those that never carried a request. */
   closeUnused(): void {
     for (const socket of this.#handshakes.values()) socket.destroy();
     for (const [socket, { response }] of this.#intakes) {
-      if (response === undefined) socket.end(() => socket.destroy());
+      const close = (): void => void socket.end(() => socket.destroy());
+      if (response === undefined) close();
+      // A response that has not begun yet closes its connection with a header.
+      else if (response.headersSent) response.once('close', close);
     }
   }
 

@@ -3,7 +3,7 @@
  *
  * The descriptions are Markdown for the OpenAPI document. A test checks that docs/http-api.md has the same ones.
  */
-import type { ApiError, ErrorCode, StoreErrorCode } from '../store/api-error.ts';
+import { ApiError, type ErrorCode, type StoreErrorCode } from '../store/api-error.ts';
 
 type Headers = Readonly<Record<string, string>>;
 
@@ -118,6 +118,11 @@ export const errors: Readonly<Record<ErrorCode, readonly [status: number, when: 
     unsupported_transfer: [501, 'the body has a `Transfer-Encoding` other than `chunked`'],
     unsupported_version: [505, 'the HTTP version is neither 1.1 nor 1.0'],
   };
+
+export const OVERLOADED = new ApiError(
+  'too_many_requests',
+  'the server is overloaded: repeat this request in a second',
+);
 
 /** Returns the HTTP status and headers of the response for an error. */
 export function errorStatusOf({ code, details }: ApiError): { status: number; headers: Headers } {

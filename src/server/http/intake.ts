@@ -8,6 +8,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
+import { ByteCollector } from '../../common/runtime/byte-collector.ts';
 import type { Boundary } from './boundary.ts';
 
 export class Intake {
@@ -22,8 +23,8 @@ export class Intake {
   #response: ServerResponse | undefined;
   /** How many bytes of the request's body are still missing; undefined if it has no Content-Length. */
   #bodyBytes: number | undefined;
-  /** Whether input waits in the socket. */
-  #isWaiting = false;
+  /** Ends `joinInput`. Undefined unless input waits in the socket. */
+  #stopJoining: (() => void) | undefined;
   /**
    * Whether the client has closed its sending side and Node's HTTP server has not been told yet. The server is only
    * told after the response, because it would close the connection at once.
@@ -67,7 +68,7 @@ export class Intake {
     if (this.#isIgnored) return;
     this.#isIgnored = true;
     this.#end = onEnd;
-    this.#socket.resume();
+    this.#resume();
     this.#passEnd();
   }
 
@@ -85,7 +86,7 @@ export class Intake {
     let rest = bytes;
     while (!this.#isOver) {
       if (this.#isAnswering) {
-        this.#isWaiting = true;
+        this.#stopJoining ??= joinInput(socket);
         socket.pause();
         socket.unshift(rest);
         return;
@@ -112,11 +113,17 @@ export class Intake {
     this.#response = undefined;
     if (this.#request?.complete === true) this.#request = undefined;
     this.#passEnd();
-    if (!this.#isWaiting) return;
-    this.#isWaiting = false;
+    if (this.#stopJoining === undefined) return;
     // Resuming in the next turn lets other connections go first.
-    this.#boundary.runAfterThisTurn(this.#socket, () => this.#socket.resume());
+    this.#boundary.runAfterThisTurn(this.#socket, () => this.#resume());
   };
+
+  #resume(): void {
+    const stopJoining = this.#stopJoining;
+    this.#stopJoining = undefined;
+    this.#socket.resume();
+    stopJoining?.();
+  }
 
   #inputEnded(): void {
     this.#hasEnded = true;
@@ -128,6 +135,31 @@ export class Intake {
     this.#hasEnded = false;
     this.#end();
   }
+}
+
+/**
+ * Joins the further input of a paused socket. Returns a function that ends this, and passes that input to the socket.
+ *
+ * A paused socket goes on reading until it has up to 64 KiB, and keeps each piece in a Buffer of its own. Packets or TLS
+ * records of one byte would thus take many megabytes. Node.js has no event for those pieces, so this intercepts `push`,
+ * whose result tells Node.js whether to read more.
+ */
+function joinInput(socket: Duplex): () => void {
+  const input = new ByteCollector();
+  const push = Reflect.get(socket, 'push');
+  const stop = (): void => {
+    socket.push = push;
+    if (input.length > 0) socket.push(input.take());
+  };
+  socket.push = (piece: Buffer | null): boolean => {
+    if (piece === null) {
+      stop();
+      return socket.push(null);
+    }
+    input.add(piece);
+    return socket.readableLength + input.length < socket.readableHighWaterMark;
+  };
+  return stop;
 }
 
 /** Removes the HTTP server's listeners for an event, and returns a function that calls them. */

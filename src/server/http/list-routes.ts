@@ -86,11 +86,12 @@ export const list = route('GET /counters', {
     responses: { 200: json('A page.', 'CounterPage', { counters: [counter], next_cursor: 'bGlrZXM' }) },
     errors: storeErrors.largest,
   },
-  async handle({ store }, { query, grant }) {
+  async handle({ store, turns }, { query, grant }) {
     checkReadAll(grant, query.prefix);
     if (query.order === 'key') {
       // Fetch one more counter than the limit, to find out whether there is another page.
-      return pageReply(await store.list(query.prefix, query.cursor, query.limit + 1), query.limit, true);
+      const page = await turns.resume(store.list(query.prefix, query.cursor, query.limit + 1));
+      return pageReply(page, query.limit, true);
     }
     if (query.cursor !== undefined) {
       throw new ApiError(
@@ -98,11 +99,13 @@ export const list = route('GET /counters', {
         'a cursor requires order=key: the other orders return a single page',
       );
     }
-    const largest =
+    const largest = (count: number): Promise<readonly NamedCounter[]> =>
+      turns.resume(store.largest(query.prefix, count));
+    const found =
       query.order === 'value'
-        ? await store.largest(query.prefix, query.limit)
-        : await largestBalances(store, query.prefix, query.limit);
-    return pageReply(largest, query.limit, false);
+        ? await largest(query.limit)
+        : await largestBalances(store, largest, query.limit);
+    return pageReply(found, query.limit, false);
   },
 });
 

@@ -184,6 +184,7 @@ const generalErrors: readonly ErrorCode[] = [
   'timeout',
   'expectation_failed',
   'unknown_host',
+  'too_many_requests',
   'head_too_large',
   'internal',
   'unsupported_version',
@@ -226,7 +227,9 @@ function errorResponsesOf(route: Route, words: RouteDocs): Record<string, Schema
   // OpenAPI's `default` does not apply to a status that is listed, so add the general errors to those statuses too.
   for (const code of generalErrors) byStatus.get(answerTo(code).status)?.push(code);
   return {
-    ...Object.fromEntries([...byStatus].map(([status, codes]) => [status, errorResponse(codes)])),
+    ...Object.fromEntries(
+      [...byStatus].map(([status, codes]) => [status, errorResponse([...new Set(codes)])]),
+    ),
     default: { $ref: '#/components/responses/Refused' },
   };
 }
@@ -285,6 +288,7 @@ const refused = {
     '',
     ...generalErrors.map((code) => `- ${answerTo(code).status} \`${code}\`: ${errors[code][1]}`),
   ].join('\n'),
+  headers: headersOf(generalErrors),
   content: { 'application/json': { schema: errorWith(generalErrors) } },
 };
 

@@ -11,12 +11,14 @@ import type { Store } from '../store/store.ts';
 import type { LifeState } from '../life.ts';
 import type { Access, Needed } from './access.ts';
 import { decodeBody, readBody } from './body.ts';
+import { OVERLOADED } from './errors.ts';
 import type { Metrics } from './metrics.ts';
 import { type Parameter, type Parameters, queryFrom } from './query.ts';
 import type { Reply } from './reply.ts';
 import type { SchemaName } from './response-schemas.ts';
 import { type Described, nameOf, type Schema, type Shape, type ValuesOf } from './shape.ts';
 import type { Grant } from './tokens.ts';
+import type { Transfers } from './transfers.ts';
 import type { Turns } from './turns.ts';
 import type { Watchers } from './watchers.ts';
 
@@ -33,6 +35,7 @@ export interface Context {
   readonly metrics: Metrics;
   readonly watchers: Watchers;
   readonly turns: Turns;
+  readonly transfers: Transfers;
   /** The maximum size of the body of a request to `/counter/merge/{key}`. */
   readonly maxMergeBytes: number;
   /** The HTML of the web page that is served at `/`. */
@@ -78,7 +81,7 @@ interface Declaration<Query, Body> {
   readonly access?: Needed;
   /**
    * Whether a request can take milliseconds of processor time. Such requests are queued so that they do not starve
-   * others.
+   * others. A costly route cannot have a body, because the server discards the body while the request waits.
    */
   readonly isCostly?: boolean;
   /** Whether the route writes to the store. An overloaded server refuses writes with `too_many_requests`. */
@@ -170,7 +173,9 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
     async answer(context, { request, beginStream, segment, search, grantNow }) {
       const key = hasKey ? keyFrom(segment) : '';
       const params = search === '' ? (withoutQuery ??= queryFrom('', query)) : queryFrom(search, query);
-      const bytes = body && (await readBody(request, body.canBeForm, body.maxBytes?.(context)));
+      const { transfers } = context;
+      const bytes = body && (await readBody(request, transfers, body.canBeForm, body.maxBytes?.(context)));
+      if (bytes !== undefined && !transfers.admitWrite(bytes.length)) throw OVERLOADED;
       const work = (): Answer | Promise<Answer> => {
         const grant = grantNow();
         const sent = bodyFrom(request, bytes, body);

@@ -8,13 +8,12 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { isAway, mayLackCounters, type Member } from '../cluster/member.ts';
 import { refusals } from '../life.ts';
 import { ApiError } from '../store/api-error.ts';
-import type { Store } from '../store/store.ts';
 import { checkReadAll, maxAmountOf } from './access.ts';
 import { storeErrors } from './errors.ts';
 import { prefix } from './list-routes.ts';
 import { type Figure, labelsText } from './metrics.ts';
 import { jsonReply } from './reply.ts';
-import { json, route } from './route.ts';
+import { type Context, json, route } from './route.ts';
 
 /**
  * Security headers for the web page. Even if the page has a bug, they keep it from loading anything from other sites.
@@ -294,7 +293,7 @@ export const metrics = route('GET /metrics', {
         ),
       },
       ...(context.hasPeers ? clusterFigures(context.cluster) : []),
-      ...(await valueFigures(store, query.counters)),
+      ...(await valueFigures(context, query.counters)),
     ]);
     return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body };
   },
@@ -307,10 +306,10 @@ export const metrics = route('GET /metrics', {
 const MAX_VALUES = 1000;
 
 /** Returns metrics with the values of the counters that have this key prefix, or no metrics if it is undefined. */
-async function valueFigures(store: Store, keyPrefix: string | undefined): Promise<Figure[]> {
+async function valueFigures({ store, turns }: Context, keyPrefix: string | undefined): Promise<Figure[]> {
   if (keyPrefix === undefined) return [];
   // Fetch one more counter than the limit, to find out whether the list is truncated.
-  const found = await store.list(keyPrefix, undefined, MAX_VALUES + 1);
+  const found = await turns.resume(store.list(keyPrefix, undefined, MAX_VALUES + 1));
   return [
     {
       name: 'value_total',

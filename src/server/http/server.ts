@@ -28,12 +28,14 @@ import { Boundary } from './boundary.ts';
 import { ClientErrors } from './client-error.ts';
 import { peer } from './cluster-routes.ts';
 import { Connections } from './connections.ts';
+import { OVERLOADED } from './errors.ts';
 import type { Metrics } from './metrics.ts';
 import { errorReply, jsonReply, type Reply } from './reply.ts';
 import type { Context, Exchange, Route } from './route.ts';
 import { routeOf } from './routes.ts';
 import { authorityOf, type Target, targetFrom } from './target.ts';
 import { allowHalfClose } from './tls-ending.ts';
+import { type RequestKind, SMALL_RESPONSE_BYTES, Transfers } from './transfers.ts';
 import { Turns } from './turns.ts';
 import { Watchers } from './watchers.ts';
 import { adviceFor } from './unsupported-requests.ts';
@@ -50,6 +52,8 @@ export interface ServerOptions {
   readonly maxWatchers: number;
   /** The maximum number of per-node totals in one counter (`--max-nodes`). */
   readonly maxNodes: number;
+  /** Replaces the default of the limits in transfers.ts. */
+  readonly maxTransferBytes?: number;
   readonly timeouts: Timeouts;
   /** A random id of this run of the process, made of letters and digits. */
   readonly bootId: string;
@@ -113,6 +117,7 @@ export class HttpServer {
   readonly #boundary: Boundary;
   readonly #connections: Connections;
   readonly #turns: Turns;
+  readonly #transfers: Transfers;
   readonly #context: Context;
   /** Undefined while the server starts. */
   #served: Served | undefined;
@@ -123,7 +128,8 @@ export class HttpServer {
     this.#options = options;
     const { timeouts } = options;
     this.#boundary = new Boundary(options);
-    this.#connections = new Connections(this.#boundary);
+    this.#transfers = new Transfers(options.clock, this.#boundary, options.maxTransferBytes);
+    this.#connections = new Connections(this.#boundary, this.#transfers);
     this.#turns = new Turns(options.clock, options.afterThisTurn);
     const settings = {
       maxHeaderSize: MAX_HEAD_BYTES,
@@ -169,6 +175,7 @@ export class HttpServer {
       openApi,
       watchers: new Watchers({ clock, maxWatchers, bootId }),
       turns: this.#turns,
+      transfers: this.#transfers,
       maxMergeBytes: maxMergeBytesOf(maxNodes),
     };
   }
@@ -176,6 +183,11 @@ export class HttpServer {
   /** Whether other machines reach the server. Known only when it listens, because its host can be a name. */
   get isReachable(): boolean {
     return this.#isReachable;
+  }
+
+  /** The memory that large unfinished bodies and large unread responses take. */
+  get transferBytes(): number {
+    return this.#transfers.heldBytes;
   }
 
   /** Starts to listen. Resolves with the port. */
@@ -258,10 +270,13 @@ export class HttpServer {
           if (request.rawHeaders.length > 2 * MAX_HEADERS)
             clientErrors.answer(TOO_MANY_HEADERS, request.socket);
           else answer(request, response);
+          // A route that needs the body is reading it by now. Node.js would keep each piece of any other body in a Buffer
+          // of its own until the response has been sent.
+          request.resume();
         }),
       );
     };
-    onRequest('checkExpectation', (request, response) => this.#send(request, response, errorReply(UNMET)));
+    onRequest('checkExpectation', (_, response) => this.#send('read', response, errorReply(UNMET)));
     onRequest('request', (request, response) => {
       const { socket } = request;
       this.#handle(request, response).catch((error: unknown) => boundary.fail(socket, error));
@@ -281,10 +296,13 @@ export class HttpServer {
     } catch (error) {
       reply = this.#replyTo(error, request);
     }
-    if (reply !== undefined && !response.headersSent) this.#send(request, response, reply);
+    // A view counts although its method is GET.
+    const kind = method === 'POST' || found?.route.isWrite === true ? 'write' : 'read';
+    const isStream = response.headersSent && !response.writableEnded;
+    if (reply !== undefined && !response.headersSent) this.#send(kind, response, reply);
     if (!response.headersSent) return;
     // A stream ends with its connection, so no later request on it can be answered.
-    if (!response.writableEnded) this.#connections.ignoreRest(socket);
+    if (isStream) this.#connections.ignoreRest(socket);
     const durationMs = clock.nowMs() - startMs;
     metrics.request(found?.route.name ?? 'none', method, response.statusCode, durationMs);
     onRequest(method, path, response.statusCode, durationMs);
@@ -348,17 +366,26 @@ export class HttpServer {
     return errorReply(new ApiError('internal', "internal error: see the server's log"));
   }
 
-  #send(request: IncomingMessage, response: ServerResponse, { status, type, body, headers }: Reply): void {
+  #send(kind: RequestKind, response: ServerResponse, { status, type, body, headers }: Reply): void {
+    const { req: request } = response;
+    const bodyBytes = Buffer.byteLength(body);
+    // The caller chooses the target of a redirect, so that header can be as large as a body.
+    const locationBytes = headers?.['location']?.length ?? 0;
+    const bytes = request.method === 'HEAD' ? 0 : bodyBytes + locationBytes;
+    if (!this.#transfers.admitResponse(kind, bytes))
+      return this.#send(kind, response, errorReply(OVERLOADED));
     const all: Record<string, string | number> = status === 204 ? {} : { 'content-type': type };
     if (request.method !== 'POST') all['cache-control'] = 'no-store';
-    if (status !== 204 && status !== 304) all['content-length'] = Buffer.byteLength(body);
+    if (status !== 204 && status !== 304) all['content-length'] = bodyBytes;
     const cors = corsHeaders(this.#options.access, request);
     Object.assign(all, headers, cors);
     if (headers?.['vary'] && cors['vary']) all['vary'] = `${headers['vary']}, ${cors['vary']}`;
     // The server does not read the rest of a body that is too long, so the connection cannot be reused.
     const isTooLong = status === 413 && !request.complete;
-    if (isTooLong || this.#isStopping) all['connection'] = 'close';
+    // Headers cannot be written in pieces, so an open TLS connection would keep a buffer of their size.
+    const hasLargeHead = locationBytes > SMALL_RESPONSE_BYTES;
+    if (isTooLong || hasLargeHead || this.#isStopping) all['connection'] = 'close';
     response.writeHead(status, all);
-    response.end(body);
+    this.#transfers.send(kind, response, body, bytes);
   }
 }

@@ -15,7 +15,7 @@
  * not count as work, and the rest would otherwise wait for many seconds.
  */
 import type { Clock } from '../../common/runtime/clock.ts';
-import { ApiError } from '../store/api-error.ts';
+import { OVERLOADED } from './errors.ts';
 
 /** How long requests may work in one turn. */
 const SLICE_MS = 5;
@@ -26,11 +26,6 @@ const MAX_DELAY_MS = 500;
 const MAX_WAITING_BYTES = 8 * 2 ** 20;
 /** The size that is added to the body of each write. 10,000 connections with a single increment each stay below the limit. */
 const WRITE_BYTES = 512;
-
-const OVERLOADED = new ApiError(
-  'too_many_requests',
-  'the server is overloaded: repeat this request in a second',
-);
 
 type Task = () => void;
 
@@ -46,10 +41,13 @@ export class Turns {
   /** The first requests of new connections that have not joined the queue yet, oldest first. */
   readonly #firstRequests: WaitingRequest[] = [];
   readonly #costly: Task[] = [];
+  /** The costly requests that have their result from the store, and wait in `resume`. */
+  readonly #resuming: Task[] = [];
   #waitingBytes = 0;
   /** How long requests have worked in this turn. */
   #spentMs = 0;
   #hasCostlyRun = false;
+  #hasResumed = false;
   #hasAccepted = false;
   /** When the queue last got a slice. */
   #servedMs = 0;
@@ -96,6 +94,18 @@ export class Turns {
   }
 
   /**
+   * Resolves with the store's result for a costly request, but for only one request in each turn. Thousands of requests can
+   * wait for the same scan or the same answer from etcd, and would otherwise all hold their responses at once.
+   */
+  async resume<T>(reading: Promise<T>): Promise<T> {
+    const result = await reading;
+    if (this.#hasResumed) await new Promise<void>((resolve) => void this.#resuming.push(resolve));
+    this.#hasResumed = true;
+    this.#planEnd();
+    return result;
+  }
+
+  /**
    * Notes that a connection was accepted. Node accepts only one connection in each turn, and a liveness check can be behind
    * hundreds of others in the system's backlog. The queue therefore pauses until a turn passes without a new connection.
    */
@@ -115,7 +125,9 @@ export class Turns {
   }
 
   #runCostly(): void {
-    const resolve = this.#costly.shift();
+    // Requests that hold a result go first, so that results do not pile up.
+    this.#hasResumed = this.#resuming.length > 0;
+    const resolve = this.#resuming.shift() ?? this.#costly.shift();
     this.#hasCostlyRun = resolve !== undefined;
     if (resolve === undefined) return;
     resolve();

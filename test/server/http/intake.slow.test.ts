@@ -5,7 +5,8 @@ import * as fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { Boundary } from '../../../src/server/http/boundary.ts';
 import { Connections } from '../../../src/server/http/connections.ts';
-import { afterThisTurn } from '../../../src/common/runtime/system.ts';
+import { Transfers } from '../../../src/server/http/transfers.ts';
+import { afterThisTurn, systemClock } from '../../../src/common/runtime/system.ts';
 import { requestText } from '../../support/http/connection.ts';
 
 /** A fake connection. The test controls which bytes arrive, and when the client reads the server's output. */
@@ -52,9 +53,8 @@ function open(answer: (exchange: Exchange) => void): {
   connections: Connections;
 } {
   const begun: Exchange[] = [];
-  const connections = new Connections(
-    new Boundary({ afterThisTurn, onError: (error) => expect.unreachable(String(error)) }),
-  );
+  const boundary = new Boundary({ afterThisTurn, onError: (error) => expect.unreachable(String(error)) });
+  const connections = new Connections(boundary, new Transfers(systemClock, boundary));
   const server = createServer((request, response) => {
     const exchange = { request, response, body: '' };
     begun.push(exchange);

@@ -33,6 +33,21 @@ test('one costly request runs in each turn of the event loop, in the order of ar
   await shared.next();
 });
 
+test('costly requests that get their results together go on one in each turn, before any new costly request', async () => {
+  const turns: (() => void)[] = [];
+  const granted: string[] = [];
+  const shared = new Turns(new VirtualClock(), (task) => turns.push(task));
+  await shared.next();
+  void shared.next().then(() => granted.push('new'));
+  for (const result of ['a', 'b', 'c'])
+    void shared.resume(Promise.resolve(result)).then((each) => granted.push(each));
+  for (const expected of ['a', 'b', 'c', 'new']) {
+    await new Promise((resolve) => setImmediate(resolve));
+    expect(granted.splice(0)).toEqual([expected]);
+    turns.shift()?.();
+  }
+});
+
 /**
  * Simulates clients that send their next request as soon as they have a response. The server's clock only advances
  * while it works on a request.

@@ -98,12 +98,18 @@ subscribe('http.server.request.start', (message) => {
   const response = isObject(message) ? message['response'] : undefined;
   if (!(response instanceof ServerResponse) || !ports.has(response.req.socket.localPort ?? 0)) return;
   const [writeHead, end] = [vi.spyOn(response, 'writeHead'), vi.spyOn(response, 'end')];
+  const write = vi.spyOn(response, 'write');
   response.once('finish', () => {
     const { method = '', url = '' } = response.req;
     const [status, headers] = writeHead.mock.calls[0] ?? [];
     const lines = Object.entries(objectFrom(headers)).map(([name, value]) => [name, String(value)]);
+    // A large body is written in pieces. The pieces of a stream, which has no length, are not checked.
+    const calls = [...('content-length' in objectFrom(headers) ? write.mock.calls : []), ...end.mock.calls];
+    const pieces = calls.flatMap(([piece]) =>
+      typeof piece === 'string' || Buffer.isBuffer(piece) ? [Buffer.from(piece)] : [],
+    );
     // Node sends no body in response to HEAD, even if `end` is called with a body.
-    const body = method === 'HEAD' ? '' : String(end.mock.calls[0]?.[0] ?? '');
+    const body = method === 'HEAD' ? '' : Buffer.concat(pieces).toString();
     documentedAs(method, url, { status: status ?? 0, headers: Object.fromEntries(lines), body });
   });
 });

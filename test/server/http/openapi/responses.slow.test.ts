@@ -76,6 +76,10 @@ async function responseIn(situation: Situation, example: Request, isOfCluster: b
  * operation lists its own responses for that status.
  */
 const ANY = 'GET /count';
+const OTHER_THAN_ANY = new Map([
+  ['any 400 bad_request', 'GET /health'],
+  ['any 429 too_many_requests', 'GET /openapi.json'],
+]);
 
 const codeSituations = new Map(Object.entries(situations));
 
@@ -85,7 +89,7 @@ describe('the server can produce every response that the OpenAPI document lists'
   const names = documentedResponses.filter((name) => !isStream(name));
   test.for(names)('%s', async (name, { skip }) => {
     const { request, code } = /^(?:any|other) /.test(name)
-      ? { request: name.endsWith('bad_request') ? 'GET /health' : ANY, code: name.split(' ')[2] }
+      ? { request: OTHER_THAN_ANY.get(name) ?? ANY, code: name.split(' ')[2] }
       : { request: name.split(' ').slice(0, 2).join(' '), code: name.split(' ')[3] };
     const operation = documentedOperations.find(({ method, path }) => `${method} ${path}` === request);
     if (operation === undefined) throw new Error(`no operation: ${request}`);

@@ -244,7 +244,8 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
   }),
   too_many_requests: () => ({
     store: refusingStore('too_many_requests'),
-    // Among lists, only those that are ordered by value can be refused for overload.
+    options: { maxTransferBytes: 0 },
+    // Among short lists, only those that are ordered by value can be refused for overload.
     change: (request) =>
       request.path.startsWith('/counters?') ? { ...request, path: '/counters?order=value' } : request,
   }),
