@@ -171,7 +171,7 @@ describe.skipIf(missing !== undefined)(`three servers in Docker containers${suff
     const { status, stderr } = spawnSync('docker', ['run', '--rm', IMAGE], { encoding: 'utf8' });
     expect([status, stderr]).toEqual([
       2,
-      'g-counter-server: --host 0.0.0.0 opens the cluster to the network: give --cluster-key-file or --insecure; see --help\n',
+      'g-counter-server: --host 0.0.0.0 opens this server to the network: give --token-file, or --insecure to let anybody change its counters; see --help\n',
     ]);
   });
 

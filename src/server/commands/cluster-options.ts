@@ -35,7 +35,10 @@ export const clusterFlags = {
     KEY_VARIABLE,
     keysFrom,
   ),
-  isInsecure: flag.toggle('--insecure', 'allow a --host that other machines can reach without a cluster key'),
+  isInsecure: flag.toggle(
+    '--insecure',
+    'allow a --host that other machines can reach without a token or a cluster key, and do not warn about it',
+  ),
   advertise: flag.text(
     '--advertise HOST:PORT',
     'where peers reach this server, if not at the address that its messages come from',
@@ -94,7 +97,7 @@ export function clusterOptionsFrom(
   const keys = givenKeys ?? tokens ?? [];
   if (keys.length === 0 && !isLoopback(host) && !given.isInsecure) {
     throw new UsageError(
-      `--host ${host} opens the cluster to the network: give --cluster-key-file or --insecure`,
+      `--host ${host} opens this server to the network: give --token-file, or --insecure to let anybody change its counters`,
     );
   }
   // Unrelated servers share the default name, so discovery requires a chosen name or a key.

@@ -106,8 +106,8 @@ async function run(options: ServerCliOptions): Promise<void> {
   const port = await server.listen(host, options.port).catch((error: unknown) => {
     throw new Error(listenErrorText(error, host, options.port), { cause: error });
   });
-  // A server on a disk refuses to start without any secret. On etcd, such set-ups have to keep working.
-  if (options.engine.store === 'etcd' && server.isReachable && credentials.tokens === undefined) {
+  // This is only a warning, because servers on etcd, and those with only a cluster key, have to keep starting.
+  if (server.isReachable && credentials.tokens === undefined && !isInsecure(options)) {
     logs.warn(
       `--host ${host} opens this server to the network without a token, so anybody can change its counters: give --token-file`,
     );

@@ -112,13 +112,13 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     await Promise.all(lateOnes);
 
     for (const each of [server, other]) expect(await valueOf(each, 'likes')).toBe(22);
-    await until(() => saidBy(server, 'counting under ').length === 2);
+    await until(() => saidBy(server, 'holding the slot ').length === 2);
     expect(saidBy(server, 'the lease on the slot ')).toHaveLength(1);
-    expect(saidBy(server, 'counting under ')).toEqual([
-      'counting under the name node-1',
-      'counting under the name node-2',
+    expect(saidBy(server, 'holding the slot ')).toEqual([
+      'holding the slot node-1',
+      'holding the slot node-2',
     ]);
-    expect(saidBy(other, 'counting under ')).toEqual(['counting under the name node-1']);
+    expect(saidBy(other, 'holding the slot ')).toEqual(['holding the slot node-1']);
   });
 
   test('exits at a log entry that it cannot decode, and starts again after the etcdctl command that its error suggests', async () => {
@@ -170,7 +170,7 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     expect(await server.increment('likes')).toBe(1);
     expect(saidBy(server, '')).toEqual([
       expect.stringMatching(/^etcd does not answer at .*: waiting for it$/),
-      'counting under the name node-1',
+      'holding the slot node-1',
       expect.stringMatching(/^serving http/),
     ]);
   });

@@ -108,13 +108,13 @@ describe('invalid options', () => {
     [['--store', 'etcd://a', '--etcd-user-file', empty], `--etcd-user-file ${empty} is empty`],
     [
       ['--host', '0.0.0.0'],
-      '--host 0.0.0.0 opens the cluster to the network: give --cluster-key-file or --insecure',
+      '--host 0.0.0.0 opens this server to the network: give --token-file, or --insecure to let anybody change its counters',
     ],
   ];
   for (const host of ['127.rack.test', '127.0.0.1.example.org']) {
     cases.push([
       ['--host', host],
-      `--host ${host} opens the cluster to the network: give --cluster-key-file or --insecure`,
+      `--host ${host} opens this server to the network: give --token-file, or --insecure to let anybody change its counters`,
     ]);
   }
   for (const host of ['localhost:8080', '127.0.0.1:80', '[::1]:8080', '[localhost]', '[::1', 'http://a/']) {

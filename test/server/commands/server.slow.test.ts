@@ -90,6 +90,31 @@ describe('a server on etcd', () => {
   });
 });
 
+describe('a server on a disk', () => {
+  const CLUSTER_KEY = '0123456789abcdef';
+  test.each([
+    [
+      'warns once about access if other machines can reach it with only a cluster key',
+      '0.0.0.0',
+      { CLUSTER_KEY },
+      1,
+    ],
+    ['does not warn with a token', '0.0.0.0', { TOKEN: 'secret' }, 0],
+    ['does not warn with a token and a cluster key', '0.0.0.0', { TOKEN: 'secret', CLUSTER_KEY }, 0],
+    ['does not warn with --insecure', '0.0.0.0', { INSECURE: 'yes' }, 0],
+    ['does not warn with --insecure and a cluster key', '0.0.0.0', { INSECURE: 'yes', CLUSTER_KEY }, 0],
+    ['does not warn on a loopback address', '127.0.0.1', { CLUSTER_KEY }, 0],
+    ['does not warn on localhost', 'localhost', {}, 0],
+  ])('%s', async (_, host, env, count) => {
+    const args = ['--port', '0', '--host', host, '--data-dir', temporaryDirectory(), '--disable-discovery'];
+    const server = await startServer({ isBare: true, args, env });
+    await server.kill('SIGTERM');
+    expect(server.notes.filter(({ message }) => String(message).includes('anybody can change'))).toHaveLength(
+      count,
+    );
+  });
+});
+
 describe('environment variables', () => {
   test('configure a running server in the same way as flags', async () => {
     const dataDir = join(temporaryDirectory(), 'here');

@@ -153,7 +153,7 @@ export class Slots {
         `etcd grants leases of at least ${ttlSeconds} s: the slot of a killed server stays taken for that long`,
       );
     }
-    info(`counting under the name ${slot}`);
+    info(`holding the slot ${slot}`);
     this.#renewLater(this.#lease.durationMs);
     return true;
   }

@@ -30,7 +30,7 @@ test('a server logs only once that it cannot claim a slot, even if each attempt 
   await clock.run(store.served);
   expect(said).toEqual([
     expect.stringMatching(/^cannot claim a slot .*, trying again: [abc]: no connection at /),
-    'counting under the name node-1',
+    'holding the slot node-1',
   ]);
   await clock.run(store.close());
 });
