@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * nineteen are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.13.
+ * twenty are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.14.
  */
 export const ORACLES = [
   'ee53c80',
@@ -46,6 +46,7 @@ export const ORACLES = [
   '58262c75',
   '28f2070c',
   'b2dac47e',
+  'a6153c7b',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
