@@ -4,6 +4,7 @@
  */
 import { UNDONE } from '../../common/crdt/undone.ts';
 import type { NamedCounter, Store } from '../store/store.ts';
+import type { Turns } from './turns.ts';
 
 export interface Balance extends NamedCounter {
   /** The counter's value minus the value of the counter `KEY/undone`. It can be negative. */
@@ -16,17 +17,20 @@ const MAX_COMPARED = 4096;
 /**
  * Resolves with the `limit` largest balances, largest first, with ties sorted by key. The list is shorter if the rest
  * cannot be determined from the `MAX_COMPARED` largest counters. Rejects with an ApiError if the store is overloaded or
- * unavailable. `largest` resolves with a given number of the largest counters among those to compare.
+ * unavailable.
  */
 export async function largestBalances(
   store: Store,
-  largest: (count: number) => Promise<readonly NamedCounter[]>,
+  turns: Turns,
+  prefix: string,
   limit: number,
 ): Promise<readonly Balance[]> {
   for (let compared = 2 * limit; ; compared = Math.min(4 * compared, MAX_COMPARED)) {
-    const found = await largest(compared);
+    const found = await turns.resume(store.largest(prefix, compared));
     const keys = found.map(({ key }) => key).filter((key) => !key.endsWith(UNDONE));
-    const all = await Promise.all(keys.map((key) => balanceOf(store, key)));
+    const all = await turns.read('keys', 2 * keys.length, () =>
+      Promise.all(keys.map((key) => balanceOf(store, key))),
+    );
     // A balance never exceeds its counter's value. So no counter that we have not fetched can have a balance above the
     // value of the last one fetched, and the balances that rank before that value are in their final places.
     const last = found[compared - 1];

@@ -76,9 +76,13 @@ export const readMany = route('GET /counters/values', {
     },
     errors: storeErrors.read,
   },
-  async handle({ store, access }, { query, grant }) {
+  async handle({ store, access, turns }, { query, grant }) {
     for (const each of query.key) checkRead(access, grant, each);
-    return valuesReply(await Promise.all(query.key.map((each) => store.read(each))));
+    return valuesReply(
+      await turns.read('keys', query.key.length, () =>
+        Promise.all(query.key.map((each) => store.read(each))),
+      ),
+    );
   },
 });
 

@@ -90,7 +90,9 @@ export const list = route('GET /counters', {
     checkReadAll(grant, query.prefix);
     if (query.order === 'key') {
       // Fetch one more counter than the limit, to find out whether there is another page.
-      const page = await turns.resume(store.list(query.prefix, query.cursor, query.limit + 1));
+      const page = await turns.read('list', query.limit, () =>
+        turns.resume(store.list(query.prefix, query.cursor, query.limit + 1)),
+      );
       return pageReply(page, query.limit, true);
     }
     if (query.cursor !== undefined) {
@@ -99,12 +101,10 @@ export const list = route('GET /counters', {
         'a cursor requires order=key: the other orders return a single page',
       );
     }
-    const largest = (count: number): Promise<readonly NamedCounter[]> =>
-      turns.resume(store.largest(query.prefix, count));
     const found =
       query.order === 'value'
-        ? await largest(query.limit)
-        : await largestBalances(store, largest, query.limit);
+        ? await turns.resume(store.largest(query.prefix, query.limit))
+        : await largestBalances(store, turns, query.prefix, query.limit);
     return pageReply(found, query.limit, false);
   },
 });

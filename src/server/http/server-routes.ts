@@ -309,7 +309,9 @@ const MAX_VALUES = 1000;
 async function valueFigures({ store, turns }: Context, keyPrefix: string | undefined): Promise<Figure[]> {
   if (keyPrefix === undefined) return [];
   // Fetch one more counter than the limit, to find out whether the list is truncated.
-  const found = await turns.resume(store.list(keyPrefix, undefined, MAX_VALUES + 1));
+  const found = await turns.read('list', MAX_VALUES, () =>
+    turns.resume(store.list(keyPrefix, undefined, MAX_VALUES + 1)),
+  );
   return [
     {
       name: 'value_total',

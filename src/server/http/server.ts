@@ -185,7 +185,7 @@ export class HttpServer {
     return this.#isReachable;
   }
 
-  /** The memory that large unfinished bodies and large unread responses take. */
+  /** The size of the unfinished bodies and unread responses that count towards the limits in transfers.ts. */
   get transferBytes(): number {
     return this.#transfers.heldBytes;
   }

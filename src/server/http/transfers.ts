@@ -9,10 +9,15 @@
  *
  * A 429 promises that its request has counted nothing. A body is refused before it is decoded, and the response to a
  * read can simply be replaced. The response to a write cannot, so it is always sent, even above the limit. Instead, the
- * server refuses further large bodies before it counts them, because a batch needs a large body to get a large response.
+ * server refuses further large bodies before it counts them, because the response to a batch grows with its body.
  *
  * Small bodies and responses are neither counted nor refused, so single increments, health checks and heartbeats always
  * work. A connection has only one request at a time, so `--max-connections` bounds them.
+ *
+ * A response that counts towards a limit is written in pieces. Node.js reports no progress within a single write, and a
+ * TLS connection keeps a buffer of the size of its largest write for as long as it is open. But over TLS, each piece takes
+ * a turn of the event loop, which is slow on a busy server. So there is a reserve, a quarter of the size of a limit, for responses that
+ * are written at once and never given up. A connection keeps its share of the reserve until it closes.
  */
 import type { ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -21,7 +26,7 @@ import type { Boundary } from './boundary.ts';
 
 /** The default for each of the three limits. */
 const MAX_TRANSFER_BYTES = 128 * 2 ** 20;
-/** The response to a batch is several times as long as its body, and has to be small if the body is. */
+/** This is lower than the size of a small response, because the response to a batch is several times as long as its body. */
 const SMALL_BODY_BYTES = 4096;
 /** The page at `/` has to be small, because liveness checks request it. */
 export const SMALL_RESPONSE_BYTES = 32_768;
@@ -42,9 +47,13 @@ export class Transfers {
   readonly #boundary: Boundary;
   readonly #bodies: Budget;
   readonly #responses: Readonly<Record<RequestKind, Budget>>;
+  /** Each connection's share of the reserve, which is the size of its largest response that was written at once. */
+  readonly #shares = new Map<Duplex, number>();
+  #freeReserveBytes: number;
 
   constructor(clock: Clock, boundary: Boundary, maxBytes = MAX_TRANSFER_BYTES) {
     this.#boundary = boundary;
+    this.#freeReserveBytes = maxBytes / 4;
     this.#bodies = new Budget(clock, maxBytes, BODY_STALL_MS);
     this.#responses = {
       read: new Budget(clock, maxBytes, RESPONSE_STALL_MS),
@@ -83,14 +92,22 @@ export class Transfers {
   /** Writes the body of a response, which counts as `bytes`, and ends the response. */
   send(kind: RequestKind, response: ServerResponse, body: string, bytes: number): void {
     if (bytes <= MAX_STRING_BYTES) response.end(body);
-    else if (bytes <= SMALL_RESPONSE_BYTES) response.end(Buffer.from(body));
+    else if (bytes <= SMALL_RESPONSE_BYTES || this.#reserve(response.req.socket, bytes))
+      response.end(Buffer.from(body));
     else this.#sendInPieces(this.#responses[kind], response, Buffer.from(body), bytes);
   }
 
-  /**
-   * Writes each piece when the system has accepted the piece before. Node.js reports no progress within a single
-   * write, and a TLS connection keeps a buffer of the size of its largest write for as long as it is open.
-   */
+  /** Raises a connection's share of the reserve to at least `bytes`. Returns false if that is not possible. */
+  #reserve(socket: Duplex, bytes: number): boolean {
+    const missingBytes = bytes - (this.#shares.get(socket) ?? 0);
+    if (missingBytes <= 0) return true;
+    if (missingBytes > this.#freeReserveBytes || socket.destroyed) return false;
+    this.#freeReserveBytes -= missingBytes;
+    this.#shares.set(socket, bytes);
+    return true;
+  }
+
+  /** Writes each piece when the system has accepted the piece before. */
   #sendInPieces(budget: Budget, response: ServerResponse, body: Buffer, bytes: number): void {
     const { socket } = response.req;
     const writeFrom = (start: number): void => {
@@ -107,6 +124,8 @@ export class Transfers {
   /** Forgets a closed connection. Its request may have ended without any event, as it does after a timeout. */
   forget(socket: Duplex): void {
     for (const budget of [this.#bodies, this.#responses.read, this.#responses.write]) budget.release(socket);
+    this.#freeReserveBytes += this.#shares.get(socket) ?? 0;
+    this.#shares.delete(socket);
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * Shares the event loop between requests, and limits the writes that wait.
+ * Shares the event loop between requests, and limits the requests that wait for the store.
  *
  * Requests run in the order of a single queue, for one short slice in each turn of the event loop. Turns therefore stay short
  * however many requests wait, and liveness checks and peers, which skip the queue, are answered at once. Costly requests such
@@ -27,6 +27,13 @@ const MAX_WAITING_BYTES = 8 * 2 ** 20;
 /** The size that is added to the body of each write. 10,000 connections with a single increment each stay below the limit. */
 const WRITE_BYTES = 512;
 
+/** The limit on the memory of all reads of several counters that wait for the store, as they do while etcd is slow. */
+const MAX_READING_BYTES = 256 * 2 ** 20;
+/** The approximate memory for each counter of such a read: for a call of `Store.read`, and for an entry of a list. */
+const COUNTER_BYTES = { keys: 1024, list: 256 };
+/** A result with up to this many counters, such as the top ten, costs too little to need another turn. */
+const FEW_COUNTERS = 32;
+
 type Task = () => void;
 
 interface WaitingRequest {
@@ -44,6 +51,7 @@ export class Turns {
   /** The costly requests that have their result from the store, and wait in `resume`. */
   readonly #resuming: Task[] = [];
   #waitingBytes = 0;
+  #readingBytes = 0;
   /** How long requests have worked in this turn. */
   #spentMs = 0;
   #hasCostlyRun = false;
@@ -85,6 +93,18 @@ export class Turns {
     }
   }
 
+  /** Calls `work`, which reads several counters, at once. If too many such reads wait, it rejects with an ApiError instead. */
+  async read<T>(kind: keyof typeof COUNTER_BYTES, counters: number, work: () => Promise<T>): Promise<T> {
+    if (this.#readingBytes >= MAX_READING_BYTES) throw OVERLOADED;
+    const bytes = counters * COUNTER_BYTES[kind];
+    this.#readingBytes += bytes;
+    try {
+      return await work();
+    } finally {
+      this.#readingBytes -= bytes;
+    }
+  }
+
   /** Resolves when a costly request may run. */
   next(): Promise<void> {
     return new Promise((resolve) => {
@@ -97,8 +117,9 @@ export class Turns {
    * Resolves with the store's result for a costly request, but for only one request in each turn. Thousands of requests can
    * wait for the same scan or the same answer from etcd, and would otherwise all hold their responses at once.
    */
-  async resume<T>(reading: Promise<T>): Promise<T> {
+  async resume<T>(reading: Promise<readonly T[]>): Promise<readonly T[]> {
     const result = await reading;
+    if (result.length <= FEW_COUNTERS) return result;
     if (this.#hasResumed) await new Promise<void>((resolve) => void this.#resuming.push(resolve));
     this.#hasResumed = true;
     this.#planEnd();

@@ -111,3 +111,14 @@ export async function serveCallers(transport: Transport, options: Partial<Server
       JSON.parse((await ask('GET', `/counter/${key}`)).body).value,
   };
 }
+
+/** Makes all calls of a method of the store wait together, as a slow etcd does, until the result is called. */
+export function holdBack(store: object, method: string): () => void {
+  const original = Reflect.get(store, method);
+  let release = (): void => {};
+  const released = new Promise<void>((resolve) => (release = resolve));
+  Reflect.set(store, method, (...args: unknown[]) =>
+    released.then(() => Reflect.apply(original, store, args)),
+  );
+  return release;
+}

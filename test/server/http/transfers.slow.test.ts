@@ -8,7 +8,7 @@ import { eventually, until } from '../../support/eventually.ts';
 import { requestText } from '../../support/http/connection.ts';
 import { reset } from '../../support/http/transport.ts';
 import { run } from '../../support/process/program.ts';
-import { type Caller, serveCallers } from './callers.ts';
+import { type Caller, holdBack, serveCallers } from './callers.ts';
 
 const UPLOAD = requestText('POST', '/counter/incr/k', {}, '{"amount":3}'.padStart(64_000));
 const [UNFINISHED, LAST_BYTE] = [UPLOAD.slice(0, -1), UPLOAD.slice(-1)];
@@ -95,16 +95,37 @@ describe.each(['TCP', 'TLSv1.3'] as const)('over %s', (transport) => {
     },
   );
 
+  test('a connection is closed after a redirect with a large header', async () => {
+    const { send } = await serveCallers(transport);
+    expect(await (await send(redirect)).response()).toMatchObject({
+      status: 303,
+      headers: { connection: 'close' },
+    });
+  });
+
+  test('a response is written at once if the reserve has room, which a connection takes until it closes', async () => {
+    const { leaveUnread } = await serveCallers(transport, { maxTransferBytes: 600_000 });
+    const isAtOnce = ({ remote }: Caller): boolean => remote.writableLength > 100_000;
+    const first = await leaveUnread(LARGE_READ);
+    expect([isAtOnce(first), await statusOf(first)]).toEqual([true, 200]);
+    expect(isAtOnce(await leaveUnread(LARGE_READ))).toBe(false);
+    await new Promise((resolve) => first.remote.once('close', resolve).destroy());
+    expect(isAtOnce(await leaveUnread(LARGE_READ))).toBe(true);
+  });
+
   test('batches that have counted get their responses, even above the limit', async () => {
-    const { open, valueOf } = await serveCallers(transport, FOR_TWO);
+    const { store, open, valueOf } = await serveCallers(transport, FOR_TWO);
     const callers: Caller[] = [];
     for (let n = 0; n < 4; n++)
       callers.push(await (await open()).stopReading().send(LARGE_WRITE.slice(0, -1)));
-    // The bodies end together, so they are admitted before the first response exists.
-    await Promise.all(callers.map(async (caller) => (await caller.send(LAST_BYTE)).blocked()));
+    // The store waits, so that all batches are admitted before the first response exists.
+    const release = holdBack(store, 'increment');
+    for (const caller of callers) await caller.send(LAST_BYTE);
+    release();
+    for (const caller of callers) await caller.blocked();
     const statuses = await Promise.all(callers.map(statusOf));
-    expect(await valueOf('k')).toBe(3000 * statuses.filter((status) => status === 200).length);
-    expect(statuses.slice(0, 1)).toEqual([200]);
+    expect(await valueOf('k')).toBe(12_000);
+    expect(statuses).toEqual([200, 200, 200, 200]);
   });
 
   test('while every limit is reached, small requests and the page for liveness checks work', async () => {
@@ -118,8 +139,8 @@ describe.each(['TCP', 'TLSv1.3'] as const)('over %s', (transport) => {
     expect([await finish([await send(increment.slice(0, -1))]), await valueOf('l')]).toEqual([[200], 4]);
   });
 
-  test('a stopping server finishes a large response, and then closes its connection', async () => {
-    const { server, leaveUnread } = await serveCallers(transport);
+  test('a stopping server finishes a response that it writes in pieces, and then closes its connection', async () => {
+    const { server, leaveUnread } = await serveCallers(transport, FOR_TWO);
     const caller = await leaveUnread(LARGE_WRITE);
     const closed = server.close();
     expect(await statusOf(caller)).toBe(200);

@@ -40,7 +40,7 @@ test('costly requests that get their results together go on one in each turn, be
   await shared.next();
   void shared.next().then(() => granted.push('new'));
   for (const result of ['a', 'b', 'c'])
-    void shared.resume(Promise.resolve(result)).then((each) => granted.push(each));
+    void shared.resume(Promise.resolve(Array(100).fill(0))).then(() => granted.push(result));
   for (const expected of ['a', 'b', 'c', 'new']) {
     await new Promise((resolve) => setImmediate(resolve));
     expect(granted.splice(0)).toEqual([expected]);

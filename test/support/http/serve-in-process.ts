@@ -22,7 +22,7 @@ export async function serveInProcess(
     await server.close();
     await store.close();
   });
-  return { server, errors, address: { port, transport } };
+  return { server, store, errors, address: { port, transport } };
 }
 
 /** Timeouts that are longer than any test, so that they cannot close a connection that the server has overlooked. */

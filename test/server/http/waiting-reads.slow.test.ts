@@ -1,0 +1,46 @@
+/** Tests the limits on reads of several counters that wait for a slow store. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { Turns } from '../../../src/server/http/turns.ts';
+import { until } from '../../support/eventually.ts';
+import { requestText } from '../../support/http/connection.ts';
+import { holdBack, serveCallers } from './callers.ts';
+
+test('at the limit, reads of several counters are refused until the store answers, even if their callers have left', async () => {
+  const { store, send, ask } = await serveCallers('TCP');
+  const release = holdBack(store, 'read');
+  const read = vi.spyOn(Turns.prototype, 'read');
+  onTestFinished(() => read.mockRestore());
+  // Each request counts as 1,000 KiB.
+  const text = requestText('GET', `/counters/values?${Array(1000).fill('key=k').join('&')}`);
+  for (let n = 0; n < 263; n++) (await send(text)).remote.destroy();
+  await until(() => read.mock.calls.length === 263);
+  const paths = ['/counters/values?key=k', '/counters', '/counters?order=balance', '/metrics?counters=k'];
+  for (const path of paths) expect((await ask('GET', path)).status).toBe(429);
+  expect((await ask('POST', '/increment')).status).toBe(200);
+  release();
+  for (const path of paths) expect((await ask('GET', path)).status).toBe(200);
+});
+
+test.each([
+  ['/counters', 'list'],
+  ['/counters?order=value', 'largest'],
+  ['/counters?order=balance', 'largest'],
+  ['/metrics?counters=k', 'list'],
+])(
+  'requests for %s that get their results together do not build their responses together',
+  async (path, method) => {
+    let [inThisTurn, most] = [0, 0];
+    const onRequest = (): void => {
+      most = Math.max(most, ++inThisTurn);
+      setImmediate(() => (inThisTurn = 0));
+    };
+    const { store, send } = await serveCallers('TCP', { onRequest });
+    await store.increment(Array.from({ length: 100 }, (_, n) => ({ key: `k${n}`, amount: 1 })));
+    const release = holdBack(store, method);
+    const callers = [];
+    for (let n = 0; n < 20; n++) callers.push(await send(requestText('GET', path)));
+    release();
+    for (const caller of callers) expect((await caller.response()).status).toBe(200);
+    expect(most).toBeLessThan(5);
+  },
+);
