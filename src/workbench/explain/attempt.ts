@@ -258,6 +258,7 @@ export async function inLockstep(
       context.onSuspected?.(found);
       return found.operation;
     },
+    mayMissReplies: (soFar) => !isShrinking && policy.mayMissReplies(soFar),
   });
   return checked(trace, level, context, settleMs);
 }

@@ -15,6 +15,7 @@ import * as facts from '../facts/facts.ts';
 import { sentBy } from '../facts/peer-messages.ts';
 import type { Timers } from '../hosts/host.ts';
 import { isFaultFree, isLong } from '../run/plan.ts';
+import type { PlanTrace } from '../run/planned-run.ts';
 import type { Trace } from '../run/trace.ts';
 import type { Counterexample } from './counterexample.ts';
 
@@ -226,12 +227,21 @@ export function isCertain(found: Counterexample): boolean {
 }
 
 /**
- * Whether it is enough to ask the node again later in the same run. If its answer is still the same after it has had
- * the chance to correct it (see run/chance.ts), the problem counts as proven. This shortcut is only safe if the
- * messages already show a mistake, or if the program has already failed.
+ * Whether it is enough to ask the node again later in the same run. If its answer is still the same after Maelstrom's
+ * 10 s, the problem counts as proven, unless `mayMissReplies` excuses it. This shortcut is only safe if the messages
+ * already show a mistake, or if the program has already failed, in which case the wait is shorter.
  */
 export const canRecheckInPlace = (found: Counterexample, isShrinking: boolean): boolean =>
   maySettle(found) && (isShrinking || showsMistake(found));
+
+/**
+ * Whether lockstep may be the reason why a node keeps a wrong answer although it uses `seq-kv` during the wait. The store
+ * serves fresh values then, so a stale read cannot be the reason. But lockstep can hold a request back until the node's
+ * own timeout has fired, however long that timeout is, and the messages do not show that. Such a failure has to happen
+ * again in real time. A node that has overwritten an update is wrong whichever replies it misses.
+ */
+export const mayMissReplies = (trace: PlanTrace): boolean =>
+  !trace.isRealTime && !facts.hasLostUpdate(trace) && !facts.hasLoweredOthersTotal(trace);
 
 /** Whether the messages show a mistake, such as a stale read. If a timer later fixes its effect, it becomes a warning. */
 export function showsMistake(found: Counterexample): boolean {

@@ -19,7 +19,6 @@ import {
   type OnWait,
   type Timers,
 } from '../hosts/host.ts';
-import { hasHadItsChance } from './chance.ts';
 import { Client, isCrash } from './client.ts';
 import { Load } from './load.ts';
 import { Nodes } from './nodes.ts';
@@ -74,8 +73,8 @@ export const WAIT_MS = 1000;
  */
 export const REST_STEP_MS = 10_000;
 /**
- * A node is asked again for a suspect answer after this time, or after two of the program's timer intervals if that is
- * longer.
+ * A node is first asked again for a suspect answer after this time, or after two of the program's timer intervals if
+ * that is longer. A node that has corrected its answer by then saves the rest of the wait.
  */
 const RECHECK_MS = 2000;
 
@@ -96,7 +95,7 @@ export interface PlanTrace extends Trace, Timers {
   readonly isFlooded: boolean;
   /** Whether all nodes answered init. */
   readonly hasStarted: boolean;
-  /** Whether a suspect final answer was still the same after the node had had the chance to correct it. */
+  /** Whether a suspect final answer was still the same after a wait, and `mayMissReplies` does not excuse that. */
   readonly hasLasted: boolean;
 }
 
@@ -123,6 +122,11 @@ export interface PlanOptions {
    * asks that node again, which sets `hasLasted` but adds nothing else to the trace.
    */
   readonly answerToRecheck?: (trace: PlanTrace) => Operation | undefined;
+  /**
+   * Returns whether the suspect answer may only stay the same because the node gives up on the replies of `seq-kv`. If
+   * so, and the node uses `seq-kv` during the wait, the run ends without `hasLasted`.
+   */
+  readonly mayMissReplies?: (trace: PlanTrace) => boolean;
   /**
    * Whether the program has already failed, and the run only looks for a smaller example. A suspect answer is then only
    * checked once more, because `settleMs` already covers the timers for which earlier plans had to wait.
@@ -515,23 +519,29 @@ class PlannedRun {
     }
   }
 
+  /**
+   * Finds out whether a suspect final answer lasts for Maelstrom's full 10 s. No shorter wait is enough, because lockstep
+   * only sees the next timer of each node, so a fast timer can hide a slower one that polls, saves or gossips.
+   */
   async #askAgain(): Promise<void> {
+    const { answerToRecheck, mayMissReplies, isShrinking } = this.#options;
     const trace = this.#trace(undefined);
-    const answer = this.#options.answerToRecheck?.(trace);
+    const answer = answerToRecheck?.(trace);
     if (answer === undefined) return;
-    const isUnchangedAfter = async (ms: number): Promise<boolean> => {
+    const lastsFor = async (ms: number): Promise<boolean> => {
+      const start = this.#recorder.events.length;
       // An unchanged answer fails the program at once, so it must not be the result of a few unlucky polls.
       await this.#settle(ms, { catchesUp: true });
+      // Any request counts, because a poll that begins with a cas or a barrier can time out before it gets to its read.
+      const hasUsedStore = deliveriesIn(this.#recorder.events.slice(start)).some(
+        ({ message }) => message.src === answer.node && message.dest === 'seq-kv',
+      );
+      if (hasUsedStore && mayMissReplies?.(trace)) return false;
       return isEqual((await this.#ask(answer.node, answer.f, answer.fields, true))?.value, answer.value);
     };
     const ms = Math.min(FULL_SETTLE_MS, Math.max(RECHECK_MS, 2 * (this.#hosting.intervalMs ?? Infinity)));
-    let hasLasted = await isUnchangedAfter(ms);
-    const isFinal = ms === FULL_SETTLE_MS || this.#options.isShrinking === true;
-    const since = deliveriesIn(this.#recorder.events.slice(trace.events.length)).map(
-      ({ message }) => message,
-    );
-    if (hasLasted && !isFinal && !hasHadItsChance(answer.node, this.#nodeIds, since))
-      hasLasted = await isUnchangedAfter(FULL_SETTLE_MS - ms);
+    let hasLasted = await lastsFor(ms);
+    if (hasLasted && ms < FULL_SETTLE_MS && !isShrinking) hasLasted = await lastsFor(FULL_SETTLE_MS - ms);
     this.#finalTrace = { ...trace, hasLasted };
   }
 

@@ -1,6 +1,9 @@
 /** Tests how `explain` judges programs with several timers, of which lockstep only sees the fastest. */
 import { describe, expect, test } from 'vitest';
+import type { Body } from '../../../src/common/message.ts';
 import { type Clock, pause } from '../../../src/common/runtime/clock.ts';
+import { attempt } from '../../../src/workbench/explain/attempt.ts';
+import type { Context } from '../../../src/workbench/explain/context.ts';
 import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { planFrom } from '../../../src/workbench/run/plan.ts';
@@ -204,15 +207,52 @@ describe.each(Array.from({ length: 12 }, (_, index) => 20 + index))(
   },
 );
 
-test('a buggy counter fails without the full 10 s if it has polled after every node has saved', async () => {
-  const clocks: Clock[] = [];
-  const hostsOn: HostsOn = (clock) => {
-    clocks.push(clock);
-    return showing(200, overwrites)(clock);
+/** Adds heartbeats through lin-kv to a node: every 500 ms, it writes its own key and reads those of the others. */
+const withHeartbeats =
+  (node: Node): Node =>
+  (ports) => {
+    const { clock, others, ask } = ports;
+    void every(clock, 500, async () => {
+      await ask('lin-kv', { type: 'write', key: ports.node, value: clock.nowMs() });
+      await Promise.all(others.map((key) => ask('lin-kv', { type: 'read', key })));
+    });
+    return node(ports);
   };
-  const { counterexamples } = await searchPlan(oneAdd, { challenge, hostsOn });
-  expect(counterexamples).toMatchObject([{ level: 'required' }]);
-  expect(Math.max(...clocks.map((clock) => clock.nowMs()))).toBeLessThan(5000);
+
+test.each([5000, 9000])('a counter with heartbeats passes if it writes a barrier every %d ms', async (ms) => {
+  const hostsOn = showing(500, withHeartbeats(hasSlowBarrier(ms)));
+  expect((await searchPlan(oneAdd, { challenge, hostsOn })).passed).toEqual([oneAdd]);
+});
+
+/** Judges one add. Returns the result, the duration of the first run, and whether the plan ran again in real time. */
+async function judged(inLockstep: Node, inRealTime = inLockstep, more: Partial<Context> = {}) {
+  const clocks: Clock[] = [];
+  let wasRepeated = false;
+  const { kind } = await attempt(
+    { plan: oneAdd, level: 'required' },
+    {
+      challenge,
+      hostsOn(clock) {
+        clocks.push(clock);
+        return showing(500, inLockstep)(clock);
+      },
+      inRealTime(clock) {
+        wasRepeated = true;
+        return hosted(inRealTime)(clock);
+      },
+      ...more,
+    },
+  );
+  return { kind, firstRunMs: clocks[0]?.nowMs(), wasRepeated };
+}
+
+test.each([
+  ['polls seq-kv, but overwrites the totals of others', overwrites],
+  ['has heartbeats, but only reads seq-kv when a client asks', withHeartbeats(readsStale)],
+])('a counter that %s fails after the full 10 s, without a second run', async (_, node) => {
+  const result = await judged(node);
+  expect(result).toMatchObject({ kind: 'failed', wasRepeated: false });
+  expect(result.firstRunMs).toBeGreaterThan(10_000);
 });
 
 test.each([
@@ -246,4 +286,45 @@ test('the example for a buggy counter that gossips slowly beside a faster timer 
   const [found = expect.unreachable()] = (await findCounterexamples(context)).counterexamples;
   const again = await searchPlan(found.trace.plan, context);
   expect([found, ...again.counterexamples]).toMatchObject([{ level: 'required' }, { level: 'required' }]);
+});
+
+/**
+ * Answers from memory, and its first poll is stale. Each later poll begins with `request`. With `timesOut`, the node
+ * gives up on that request, as it does in lockstep if its timeout fires before the reply is delivered.
+ */
+const pollsWithTimeout = (request: Body, everyMs: number, { timesOut }: { timesOut: boolean }): Node =>
+  counter((ports) => {
+    let seen = 0;
+    const poll = async (): Promise<void> => void (seen = await othersInStore(ports));
+    void every(ports.clock, 50, poll, 1);
+    void every(ports.clock, everyMs, async () => {
+      await ports.ask('seq-kv', request);
+      if (!timesOut) await barrier(ports).then(poll);
+    });
+    return () => seen;
+  });
+
+describe.each([
+  { type: 'read', key: 'n0' },
+  { type: 'cas', key: 'n0', from: 0, to: 0 },
+  { type: 'write', key: 'barrier', value: 1 },
+])('a counter whose polls begin with a $type', (request) => {
+  const givesUp = (everyMs: number): Node => pollsWithTimeout(request, everyMs, { timesOut: true });
+
+  test.each([1500, 5000, 9000])('every %d ms passes if they only time out in lockstep', async (everyMs) => {
+    const inRealTime = pollsWithTimeout(request, everyMs, { timesOut: false });
+    expect(await judged(givesUp(everyMs), inRealTime)).toMatchObject({ kind: 'passed' });
+  });
+
+  test('fails if it is also wrong in real time, and does not get the 10 s twice', async () => {
+    const result = await judged(givesUp(1500));
+    expect(result).toMatchObject({ kind: 'failed', wasRepeated: true });
+    expect(result.firstRunMs).toBeLessThan(5000);
+  });
+
+  test('only gets a short wait and no second run while its failure is being shrunk', async () => {
+    const result = await judged(givesUp(1500), undefined, { shrinksFor: 'example' });
+    expect(result).toMatchObject({ kind: 'failed', wasRepeated: false });
+    expect(result.firstRunMs).toBeLessThan(5000);
+  });
 });
