@@ -10,7 +10,7 @@ import { isPlainKey, keyName } from '../causes/causes.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import type { Row } from '../challenges/results.ts';
 import { type StoreCall, callsOf } from '../facts/calls.ts';
-import { listIn } from '../facts/messages.ts';
+import { isReply, listIn } from '../facts/messages.ts';
 import { isWithin } from '../facts/peer-messages.ts';
 import { isBetweenNodes, isNode, isService } from '../hosts/addresses.ts';
 import { ExactNumber, toJson } from '../hosts/node-lines.ts';
@@ -292,15 +292,15 @@ function messageLines(
   const isLost = receivedMs === Infinity;
   const isDelayed = !isLost && receivedMs - sentMs >= DELAY_MS;
   const fate = isLost ? `: ${loss}` : isDelayed ? ' (delayed)' : '';
-  const { type, msg_id: _, in_reply_to: of, ...content } = body;
+  const { type, msg_id: _, in_reply_to: __, ...content } = body;
   const textOf = (value: unknown): string => (isCited ? shownInFull : shown)(names.inValue(value));
   const line = (text: string): Entry[] => {
-    const rows: Row[] = [{ src, dest, body: names.inBody(body), isLost, isDelayed, isCited }];
+    const rows: Row[] = [{ src, dest, body: names.inBody(message), isLost, isDelayed, isCited }];
     if (call?.reply !== undefined)
       rows.push({
         src: dest,
         dest: src,
-        body: names.inBody(call.reply.body),
+        body: names.inBody(call.reply),
         isLost: call.answeredAt === Infinity,
         isCited,
       });
@@ -311,7 +311,7 @@ function messageLines(
   if (!isBetweenNodes(message)) return [];
   const what = Object.keys(content).length === 0 ? '' : ` ${textOf(content)}`;
   const name = type !== undefined ? ` ${shown(type)}` : what === '' ? ' {}' : '';
-  return line(`${src} ${of === undefined ? `sends ${dest}` : `answers ${dest} with`}${name}${what}`);
+  return line(`${src} ${isReply(message) ? `answers ${dest} with` : `sends ${dest}`}${name}${what}`);
 }
 
 function callLine(
@@ -349,9 +349,9 @@ class StableNames {
    * Replaces the random values in a message body. Message ids are removed or normalized, because stories do not show
    * them.
    */
-  inBody(body: Body): Body {
-    const { type, msg_id: _, in_reply_to: of, key, text, ...content } = body;
-    return { type, ...(of !== undefined && { in_reply_to: 1 }), key, ...Object(this.#named(content)), text };
+  inBody(message: Message): Body {
+    const { type, msg_id: _, in_reply_to: __, key, text, ...content } = message.body;
+    return { type, ...(isReply(message) && { in_reply_to: 1 }), key, ...Object(this.#named(content)), text };
   }
 
   #named(value: unknown): unknown {

@@ -64,8 +64,12 @@ function merged(events: readonly Event[]): SentMessage[] {
   return [...byId.values()].toSorted((a, b) => a.id - b.id);
 }
 
-/** Whether a message has an `in_reply_to` field. The value 0 does not count, because Go writes 0 for an unset field. */
-export const isReply = ({ body }: Message): boolean => (body['in_reply_to'] ?? 0) !== 0;
+/**
+ * Whether a message comes from a service, which only sends replies, or has an `in_reply_to` field. The values null and 0
+ * do not count, because Rust and Go write them for an unset field.
+ */
+export const isReply = ({ src, body }: Message): boolean =>
+  isService(src) || (body['in_reply_to'] ?? 0) !== 0;
 
 function exchangesAmong(messages: readonly SentMessage[]): Exchange[] {
   const exchanges: { readonly request: SentMessage; readonly replies: SentMessage[] }[] = [];

@@ -5,8 +5,9 @@
  * `smallestPicture` shows all of the smallest failing run, and is narrow enough for a phone.
  */
 import type { Row } from '../challenges/results.ts';
+import { isReply } from '../facts/messages.ts';
 import { isNode } from '../hosts/addresses.ts';
-import type { Body } from '../../common/message.ts';
+import type { Body, Message } from '../../common/message.ts';
 import type { Operation } from '../run/trace.ts';
 import { cut, duration, grouped, listed, seconds, shown as written } from '../run/words.ts';
 import { type Delivery, isClient } from '../../common/sim/network.ts';
@@ -59,7 +60,7 @@ export function messagesPicture(view: View): Picture {
         { class: isHighlighted ? 'bad' : colourOf(messageKind(body)) },
         tooltip(`${src} → ${dest}, sent ${seconds(sentMs)}, ${fate}\n${JSON.stringify(body)}`),
         arrow(
-          body,
+          message,
           isHighlighted,
           [from, TOP + sentY],
           [to, receivedY === undefined ? undefined : TOP + receivedY],
@@ -115,7 +116,7 @@ export function smallestPicture(rows: readonly Row[]): Picture {
     return element(
       'g',
       { class: isCited ? 'bad' : 'muted-line' },
-      arrow(body, isCited, [from, y], [to, isLost ? undefined : y]),
+      arrow(row, isCited, [from, y], [to, isLost ? undefined : y]),
       label(x, y - 6, text, { class: `halo middle ${isCited ? 'bad' : ''}` }),
     );
   };
@@ -214,14 +215,14 @@ const LOST_DROP = 8;
  * it reaches the receiver.
  */
 function arrow(
-  body: Body,
+  message: Message,
   isHighlighted: boolean,
   [x1, y1]: readonly [number, number],
   [end, arrivalY]: readonly [number, number | undefined],
 ): string {
   const [x2, y2] = arrivalY === undefined ? [x1 + (end - x1) * LOST_AFTER, y1 + LOST_DROP] : [end, arrivalY];
   const line = element('path', {
-    class: `stroke ${isHighlighted ? 'thick' : ''} ${'in_reply_to' in body ? 'dashed' : ''}`,
+    class: `stroke ${isHighlighted ? 'thick' : ''} ${isReply(message) ? 'dashed' : ''}`,
     d: `M${px(x1)} ${px(y1)}L${px(x2)} ${px(y2)}`,
   });
   return line + (arrivalY === undefined ? cross(x2, y2) : head(x1, y1, x2, y2));

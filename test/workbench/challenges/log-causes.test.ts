@@ -105,3 +105,17 @@ test('the problem text for a missing message gives the message and its key', () 
   const [first] = overlookedInLog(traceOf([send(101, 0), poll(0, [], FINAL)]));
   expect(first?.problem).toBe('n0 did not return message 101 of key 1');
 });
+
+test('a request with "in_reply_to": null is not cited as the reply that assigned an offset', async () => {
+  const node: Node = (ports) => {
+    const handle = log({ store: '' })(ports);
+    return async (body, src) => {
+      if (ports.node !== 'n0') return ports.ask('n0', body);
+      const answer = await handle(body, src);
+      if (body['type'] !== 'send') return answer;
+      ports.tell(src, { type: 'copy', offset: 0, in_reply_to: null });
+      return { type: 'send_ok', offset: 5 };
+    };
+  };
+  expect((await foundIn('5b', 'send k1 n1', node)).cause?.evidence).toContain('only at offset 0');
+});
