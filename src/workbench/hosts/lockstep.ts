@@ -86,7 +86,7 @@ export class Lockstep implements Hosting {
   isAsked = false;
   readonly clock: Clock;
   readonly onWait: OnWait;
-  readonly budgetMs: number;
+  budgetMs: number;
   /**
    * Tasks that start or kill a process. They run first and in parallel, because they are slow and the timers of the
    * other processes keep running in the meantime.
@@ -115,6 +115,10 @@ export class Lockstep implements Hosting {
 
   beginRequest(): void {
     this.isAsked = true;
+  }
+
+  liftBudget(): void {
+    this.budgetMs = Infinity;
   }
 
   /** Runs the next turn, or all pending starts and kills. Resolves with false if nothing was due. */

@@ -541,7 +541,12 @@ class PlannedRun {
     };
     const ms = Math.min(FULL_SETTLE_MS, Math.max(RECHECK_MS, 2 * (this.#hosting.intervalMs ?? Infinity)));
     let hasLasted = await lastsFor(ms);
-    if (hasLasted && ms < FULL_SETTLE_MS && !isShrinking) hasLasted = await lastsFor(FULL_SETTLE_MS - ms);
+    if (hasLasted && ms < FULL_SETTLE_MS && !isShrinking) {
+      // A node with a fast timer would use up its budget in so long a wait. The plan would then start again in real
+      // time, where the order of messages that shows the mistake may not recur.
+      this.#hosting.liftBudget?.();
+      hasLasted = await lastsFor(FULL_SETTLE_MS - ms);
+    }
     this.#finalTrace = { ...trace, hasLasted };
   }
 

@@ -6,6 +6,7 @@ import { attempt } from '../../../src/workbench/explain/attempt.ts';
 import type { Context } from '../../../src/workbench/explain/context.ts';
 import { findCounterexamples, searchPlan } from '../../../src/workbench/explain/search.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
+import { NeverIdle } from '../../../src/workbench/hosts/lockstep.ts';
 import { planFrom } from '../../../src/workbench/run/plan.ts';
 import { runPlan } from '../../../src/workbench/run/planned-run.ts';
 import { hosted, lighter, type Node, type Ports } from '../challenges/nodes.ts';
@@ -326,5 +327,26 @@ describe.each([
     const result = await judged(givesUp(1500), undefined, { shrinksFor: 'example' });
     expect(result).toMatchObject({ kind: 'failed', wasRepeated: false });
     expect(result.firstRunMs).toBeLessThan(5000);
+  });
+});
+
+test('a run stays in lockstep if only the full wait makes the nodes exceed their budget of busy time', async () => {
+  const hostsOn: HostsOn = (clock, { budgetMs = Infinity } = {}) => {
+    let limitMs = budgetMs;
+    return {
+      ...showing(200, overwrites)(clock),
+      liftBudget: () => void (limitMs = Infinity),
+      async takeTurn() {
+        // The nodes are busy for a third of the time.
+        if (clock.nowMs() / 3 <= limitMs) return false;
+        // Throw only once, so that the run can clean up.
+        limitMs = Infinity;
+        throw new NeverIdle();
+      },
+    };
+  };
+  expect(await judged(overwrites, overwrites, { hostsOn })).toMatchObject({
+    kind: 'failed',
+    wasRepeated: false,
   });
 });
