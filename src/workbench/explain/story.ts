@@ -10,7 +10,7 @@ import { isPlainKey, keyName } from '../causes/causes.ts';
 import type { Challenge } from '../challenges/challenge.ts';
 import type { Row } from '../challenges/results.ts';
 import { type StoreCall, callsOf } from '../facts/calls.ts';
-import { isReply, listIn } from '../facts/messages.ts';
+import { hasReplyId, listIn } from '../facts/messages.ts';
 import { isWithin } from '../facts/peer-messages.ts';
 import { isBetweenNodes, isNode, isService } from '../hosts/addresses.ts';
 import { ExactNumber, toJson } from '../hosts/node-lines.ts';
@@ -311,7 +311,7 @@ function messageLines(
   if (!isBetweenNodes(message)) return [];
   const what = Object.keys(content).length === 0 ? '' : ` ${textOf(content)}`;
   const name = type !== undefined ? ` ${shown(type)}` : what === '' ? ' {}' : '';
-  return line(`${src} ${isReply(message) ? `answers ${dest} with` : `sends ${dest}`}${name}${what}`);
+  return line(`${src} ${hasReplyId(message) ? `answers ${dest} with` : `sends ${dest}`}${name}${what}`);
 }
 
 function callLine(
@@ -351,7 +351,13 @@ class StableNames {
    */
   inBody(message: Message): Body {
     const { type, msg_id: _, in_reply_to: __, key, text, ...content } = message.body;
-    return { type, ...(isReply(message) && { in_reply_to: 1 }), key, ...Object(this.#named(content)), text };
+    return {
+      type,
+      ...(hasReplyId(message) && { in_reply_to: 1 }),
+      key,
+      ...Object(this.#named(content)),
+      text,
+    };
   }
 
   #named(value: unknown): unknown {

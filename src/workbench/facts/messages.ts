@@ -65,11 +65,13 @@ function merged(events: readonly Event[]): SentMessage[] {
 }
 
 /**
- * Whether a message comes from a service, which only sends replies, or has an `in_reply_to` field. The values null and 0
- * do not count, because Rust and Go write them for an unset field.
+ * Whether a message is shown as a reply. Rust writes null for an unset `in_reply_to`. The value 0 counts, because many
+ * programs number their messages from 0.
  */
-export const isReply = ({ src, body }: Message): boolean =>
-  isService(src) || (body['in_reply_to'] ?? 0) !== 0;
+export const hasReplyId = ({ body }: Message): boolean => (body['in_reply_to'] ?? null) !== null;
+
+/** Whether a message is certainly a reply. The value 0 does not count here, because Go writes 0 for an unset field. */
+export const isReply = ({ body }: Message): boolean => (body['in_reply_to'] ?? 0) !== 0;
 
 function exchangesAmong(messages: readonly SentMessage[]): Exchange[] {
   const exchanges: { readonly request: SentMessage; readonly replies: SentMessage[] }[] = [];

@@ -121,8 +121,8 @@ export interface Hosting extends Partial<Timers> {
    * interval.
    */
   beginRequest?(): void;
-  /** In lockstep, removes the limit `budgetMs` for the rest of the run. A single turn still has a timeout. */
-  liftBudget?(): void;
+  /** In lockstep, adds `ms` to the limit `budgetMs` for the rest of the run. */
+  extendBudget?(ms: number): void;
   /** In lockstep, lets one process handle its next message or timer. Resolves with false if nothing was due. */
   readonly takeTurn?: () => Promise<boolean>;
 }

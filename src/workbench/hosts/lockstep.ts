@@ -117,8 +117,8 @@ export class Lockstep implements Hosting {
     this.isAsked = true;
   }
 
-  liftBudget(): void {
-    this.budgetMs = Infinity;
+  extendBudget(ms: number): void {
+    this.budgetMs += ms;
   }
 
   /** Runs the next turn, or all pending starts and kills. Resolves with false if nothing was due. */

@@ -5,7 +5,7 @@
  * `smallestPicture` shows all of the smallest failing run, and is narrow enough for a phone.
  */
 import type { Row } from '../challenges/results.ts';
-import { isReply } from '../facts/messages.ts';
+import { hasReplyId } from '../facts/messages.ts';
 import { isNode } from '../hosts/addresses.ts';
 import type { Body, Message } from '../../common/message.ts';
 import type { Operation } from '../run/trace.ts';
@@ -222,7 +222,7 @@ function arrow(
 ): string {
   const [x2, y2] = arrivalY === undefined ? [x1 + (end - x1) * LOST_AFTER, y1 + LOST_DROP] : [end, arrivalY];
   const line = element('path', {
-    class: `stroke ${isHighlighted ? 'thick' : ''} ${isReply(message) ? 'dashed' : ''}`,
+    class: `stroke ${isHighlighted ? 'thick' : ''} ${hasReplyId(message) ? 'dashed' : ''}`,
     d: `M${px(x1)} ${px(y1)}L${px(x2)} ${px(y2)}`,
   });
   return line + (arrivalY === undefined ? cross(x2, y2) : head(x1, y1, x2, y2));

@@ -544,7 +544,7 @@ class PlannedRun {
     if (hasLasted && ms < FULL_SETTLE_MS && !isShrinking) {
       // A node with a fast timer would use up its budget in so long a wait. The plan would then start again in real
       // time, where the order of messages that shows the mistake may not recur.
-      this.#hosting.liftBudget?.();
+      this.#hosting.extendBudget?.(FULL_SETTLE_MS - ms);
       hasLasted = await lastsFor(FULL_SETTLE_MS - ms);
     }
     this.#finalTrace = { ...trace, hasLasted };

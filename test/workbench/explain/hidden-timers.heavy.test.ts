@@ -335,7 +335,7 @@ test('a run stays in lockstep if only the full wait makes the nodes exceed their
     let limitMs = budgetMs;
     return {
       ...showing(200, overwrites)(clock),
-      liftBudget: () => void (limitMs = Infinity),
+      extendBudget: (ms) => void (limitMs += ms),
       async takeTurn() {
         // The nodes are busy for a third of the time.
         if (clock.nowMs() / 3 <= limitMs) return false;

@@ -1,4 +1,4 @@
-/** Stories, pictures and reports agree on which messages are replies. Rust writes an unset field as null, and Go as 0. */
+/** Stories, pictures and reports agree on which messages are replies. Rust writes an unset field as null. */
 import { describe, expect, test } from 'vitest';
 import type { Delivery } from '../../../src/common/sim/network.ts';
 import { trafficIn } from '../../../src/workbench/challenges/broadcast/traffic.ts';
@@ -25,7 +25,7 @@ const dashedArrowsFor = (deliveries: Delivery[]): number[] =>
 describe.each([
   [{}, 'request'],
   [{ in_reply_to: null }, 'request'],
-  [{ in_reply_to: 0 }, 'request'],
+  [{ in_reply_to: 0 }, 'reply'],
   [{ in_reply_to: 7 }, 'reply'],
 ])('a message between nodes with %j is a %s', (fields, kind) => {
   const isReply = kind === 'reply';

@@ -3,7 +3,7 @@
  * each value took.
  */
 import { isClient } from '../../../common/sim/network.ts';
-import { isReply, listIn, messagesOf, type SentMessage } from '../../facts/messages.ts';
+import { hasReplyId, listIn, messagesOf, type SentMessage } from '../../facts/messages.ts';
 import { isNode } from '../../hosts/addresses.ts';
 import { type Operation, type Trace } from '../../run/trace.ts';
 import type { Hop, Spread } from '../challenge.ts';
@@ -107,7 +107,7 @@ export function trafficIn(
       firsts,
       ageMs,
       isBack,
-      isReply: isReply(sent),
+      isReply: hasReplyId(sent),
     };
     const kind = kinds.get(body['type']) ?? { prompt: 0, notes: [] };
     kinds.set(body['type'], kind);
@@ -168,13 +168,12 @@ function countsOf(kinds: readonly Kind[]): Omit<Traffic, 'messages' | 'spreads'>
     // Many programs acknowledge without in_reply_to. A type of message counts as an acknowledgement if it never carries
     // a new value and almost always follows a message in the opposite direction at once.
     const isAcknowledgement = prompt >= 0.9 * notes.length && notes.every(({ use }) => use !== 'new');
-    for (const note of notes) {
-      const { use: seen, firsts, news, isBack, ageMs } = note;
-      const use = seen !== 'new' && seen !== 'lost' && (note.isReply || isAcknowledgement) ? 'reply' : seen;
+    for (const { use: seen, firsts, news, isReply, isBack, ageMs } of notes) {
+      const use = seen !== 'new' && seen !== 'lost' && (isReply || isAcknowledgement) ? 'reply' : seen;
       uses[use]++;
       if (use === 'repeat') repeatedAfterMs.push(ageMs);
       if (use === 'known' && isBack) sentBack++;
-      if (note.isReply || (use !== 'new' && use !== 'known')) continue;
+      if (isReply || (use !== 'new' && use !== 'known')) continue;
       batches++;
       if ((use === 'new' ? news : firsts) === 1) singles++;
     }

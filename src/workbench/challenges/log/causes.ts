@@ -2,7 +2,7 @@
 import type { Message } from '../../../common/message.ts';
 import { type StoreCall, callsOf, hasNumber, hasSameKey } from '../../facts/calls.ts';
 import { type Finding, keyName } from '../../causes/causes.ts';
-import { isReply } from '../../facts/messages.ts';
+import { hasReplyId } from '../../facts/messages.ts';
 import { contentOf, isPeerMessage, isWithin, peerMessagesTo } from '../../facts/peer-messages.ts';
 import { CLIENT_TIMEOUT_MS } from '../../run/client.ts';
 import { isEqual } from '../../run/services.ts';
@@ -231,7 +231,7 @@ function whyMisplaced({ events }: Trace, polls: readonly Operation[], send: Oper
   if (outcome !== 'ok' || at === undefined || at === Number(value) || more.length > 0) return undefined;
   const said = peerMessagesTo(events, node, invoked.index, completed.index)
     .map(({ delivery }) => delivery.message)
-    .find((message) => isReply(message) && message.body['offset'] === at);
+    .find((message) => hasReplyId(message) && message.body['offset'] === at);
   if (said === undefined && finals.length === 0) return undefined;
   const evidence =
     said === undefined
