@@ -62,6 +62,7 @@ test('the package contains exactly the programs, the entry points with their typ
   const expected = [
     'LICENSE',
     'README.md',
+    'SECURITY.md',
     'package.json',
     ...[...filesBelow('docs'), ...filesBelow('deploy')].filter(
       (path) => !/^(?:deploy\/secrets|docs\/images$)/.test(path),

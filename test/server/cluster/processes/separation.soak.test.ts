@@ -158,11 +158,11 @@ describe('if two processes have the same node id', () => {
 });
 
 describe('a server with --host 0.0.0.0', () => {
-  test('exits with status 2 and names --cluster-key-file and --insecure if it has neither', async () => {
+  test('exits with status 2 and names --token-file and --insecure if it has no secret', async () => {
     const server = new ServerProcess({ args: ['--host', '0.0.0.0'] });
     expect(await server.exit).toMatchObject({ status: 2 });
     expect(server.lines).toEqual([
-      expect.stringMatching(/^g-counter-server: --host 0\.0\.0\.0 .*--cluster-key-file.*--insecure/),
+      expect.stringMatching(/^g-counter-server: --host 0\.0\.0\.0 .*--token-file.*--insecure/),
     ]);
   });
 
