@@ -142,7 +142,7 @@ function readBytes(
       if (received > maxBytes) discard();
       if (body === undefined) return;
       body.add(chunk);
-      if (received < declaredBytes) transfers.holdBody(socket, body.capacity, discard);
+      if (received < declaredBytes) transfers.holdBody(socket, body, discard);
     };
     const onData = (chunk: Buffer): void => {
       try {

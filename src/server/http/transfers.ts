@@ -15,12 +15,14 @@
  * work. A connection has only one request at a time, so `--max-connections` bounds them.
  *
  * A response that counts towards a limit is written in pieces. Node.js reports no progress within a single write, and a
- * TLS connection keeps a buffer of the size of its largest write for as long as it is open. But over TLS, each piece takes
- * a turn of the event loop, which is slow on a busy server. So there is a reserve, a quarter of the size of a limit, for responses that
- * are written at once and never given up. A connection keeps its share of the reserve until it closes.
+ * TLS connection keeps a buffer of the size of its largest write for as long as it is open. But over TLS, each piece
+ * takes a turn of the event loop, which is slow on a busy server. So there is a reserve, a quarter of the size of a
+ * limit, for responses that are written at once and never given up. A connection keeps its share of the reserve until
+ * it closes.
  */
 import type { ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
+import type { ByteCollector } from '../../common/runtime/byte-collector.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
 import type { Boundary } from './boundary.ts';
 
@@ -66,12 +68,13 @@ export class Transfers {
   }
 
   /**
-   * Notes that a piece of a body has arrived, and that the unfinished body now takes `bytes`. `giveUp` must discard the
-   * body. It can be called at once, or at any time until `releaseBody`.
+   * Notes that a piece of an unfinished body has arrived. The body's length decides whether it is small, because its
+   * capacity depends on how the pieces arrived. `giveUp` must discard the body. It can be called at once, or at any time
+   * until `releaseBody`.
    */
-  holdBody(socket: Duplex, bytes: number, giveUp: () => void): void {
-    if (bytes <= SMALL_BODY_BYTES) return;
-    this.#bodies.hold(socket, bytes, giveUp);
+  holdBody(socket: Duplex, body: ByteCollector, giveUp: () => void): void {
+    if (body.length <= SMALL_BODY_BYTES) return;
+    this.#bodies.hold(socket, body.capacity, giveUp);
     this.#bodies.trim();
   }
 

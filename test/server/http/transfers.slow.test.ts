@@ -139,6 +139,25 @@ describe.each(['TCP', 'TLSv1.3'] as const)('over %s', (transport) => {
     expect([await finish([await send(increment.slice(0, -1))]), await valueOf('l')]).toEqual([[200], 4]);
   });
 
+  test.each([
+    [[2500, 10], 200],
+    [[4095, 1], 200],
+    [[1500, 1500, 1096], 200],
+    [[4096, 1], 429],
+  ])(
+    'at the limit, only its length decides whether a body is small: chunks of %j bytes get %i',
+    async (sizes, status) => {
+      const { send, valueOf } = await serveCallers(transport, { maxTransferBytes: 1 });
+      await send(UNFINISHED);
+      const headers = { 'content-type': 'application/json', 'transfer-encoding': 'chunked' };
+      const caller = await send(requestText('POST', '/counter/incr/k', headers));
+      for (const [index, size] of sizes.entries())
+        await caller.send(`${size.toString(16)}\r\n${(index === 0 ? '{}' : '').padEnd(size)}\r\n`);
+      expect(await finish([caller], '0\r\n\r\n')).toEqual([status]);
+      expect(await valueOf('k')).toBe(status === 200 ? 1 : 0);
+    },
+  );
+
   test('a stopping server finishes a response that it writes in pieces, and then closes its connection', async () => {
     const { server, leaveUnread } = await serveCallers(transport, FOR_TWO);
     const caller = await leaveUnread(LARGE_WRITE);
