@@ -31,14 +31,19 @@ const WRITE_BYTES = 512;
 const MAX_READING_BYTES = 256 * 2 ** 20;
 /** The approximate memory for each counter of such a read: for a call of `Store.read`, and for an entry of a list. */
 const COUNTER_BYTES = { keys: 1024, list: 256 };
-/** A result with up to this many counters, such as the top ten, costs too little to need another turn. */
-const FEW_COUNTERS = 32;
+/** In each turn, the results of costly requests go on until they have this many counters together. */
+const COUNTERS_PER_TURN = 10_000;
 
 type Task = () => void;
 
 interface WaitingRequest {
   readonly run: Task;
   readonly arrivedMs: number;
+}
+
+interface WaitingResult {
+  readonly resolve: Task;
+  readonly counters: number;
 }
 
 export class Turns {
@@ -49,13 +54,14 @@ export class Turns {
   readonly #firstRequests: WaitingRequest[] = [];
   readonly #costly: Task[] = [];
   /** The costly requests that have their result from the store, and wait in `resume`. */
-  readonly #resuming: Task[] = [];
+  readonly #resuming: WaitingResult[] = [];
   #waitingBytes = 0;
   #readingBytes = 0;
   /** How long requests have worked in this turn. */
   #spentMs = 0;
+  /** How many counters the results that have gone on in this turn have together. */
+  #resumedCounters = 0;
   #hasCostlyRun = false;
-  #hasResumed = false;
   #hasAccepted = false;
   /** When the queue last got a slice. */
   #servedMs = 0;
@@ -114,15 +120,16 @@ export class Turns {
   }
 
   /**
-   * Resolves with the store's result for a costly request, but for only one request in each turn. Thousands of requests can
-   * wait for the same scan or the same answer from etcd, and would otherwise all hold their responses at once.
+   * Resolves with the store's result for a costly request, as soon as `COUNTERS_PER_TURN` allows. Thousands of requests can
+   * wait for the same scan or the same answer from etcd, and would otherwise all hold their responses at once. The limit is on
+   * counters instead of requests, because a busy server has too few turns to give one to each short list.
    */
   async resume<T>(reading: Promise<readonly T[]>): Promise<readonly T[]> {
     const result = await reading;
-    if (result.length <= FEW_COUNTERS) return result;
-    if (this.#hasResumed) await new Promise<void>((resolve) => void this.#resuming.push(resolve));
-    this.#hasResumed = true;
-    this.#planEnd();
+    await new Promise<void>((resolve) => {
+      this.#resuming.push({ resolve, counters: result.length });
+      this.#resumeResults();
+    });
     return result;
   }
 
@@ -145,10 +152,20 @@ export class Turns {
     }
   }
 
+  #resumeResults(): void {
+    while (this.#resumedCounters < COUNTERS_PER_TURN) {
+      const result = this.#resuming.shift();
+      if (result === undefined) return;
+      this.#resumedCounters += result.counters;
+      result.resolve();
+      this.#planEnd();
+    }
+  }
+
   #runCostly(): void {
     // Requests that hold a result go first, so that results do not pile up.
-    this.#hasResumed = this.#resuming.length > 0;
-    const resolve = this.#resuming.shift() ?? this.#costly.shift();
+    if (this.#resuming.length > 0) return;
+    const resolve = this.#costly.shift();
     this.#hasCostlyRun = resolve !== undefined;
     if (resolve === undefined) return;
     resolve();
@@ -183,6 +200,8 @@ export class Turns {
     this.#runSlice(this.#firstRequests, Math.max(1, Math.floor(this.#spentMs)));
     this.#queueOverdueRequests(nowMs);
     this.#runSlice(this.#queue);
+    this.#resumedCounters = 0;
+    this.#resumeResults();
     this.#runCostly();
     this.#servedMs = this.#clock.nowMs();
   };

@@ -33,19 +33,52 @@ test('one costly request runs in each turn of the event loop, in the order of ar
   await shared.next();
 });
 
-test('costly requests that get their results together go on one in each turn, before any new costly request', async () => {
-  const turns: (() => void)[] = [];
-  const granted: string[] = [];
-  const shared = new Turns(new VirtualClock(), (task) => turns.push(task));
+/**
+ * Lets results with these numbers of counters arrive together, while a new costly request waits. Resolves with what goes
+ * on in each turn: the index of a result, or `new`.
+ */
+async function turnsOf(sizes: readonly number[]) {
+  const tasks: (() => void)[] = [];
+  const granted: (number | 'new')[] = [];
+  const shared = new Turns(new VirtualClock(), (task) => tasks.push(task));
   await shared.next();
   void shared.next().then(() => granted.push('new'));
-  for (const result of ['a', 'b', 'c'])
-    void shared.resume(Promise.resolve(Array(100).fill(0))).then(() => granted.push(result));
-  for (const expected of ['a', 'b', 'c', 'new']) {
-    await new Promise((resolve) => setImmediate(resolve));
-    expect(granted.splice(0)).toEqual([expected]);
-    turns.shift()?.();
+  for (const [index, size] of sizes.entries())
+    void shared.resume(Promise.resolve(Array(size).fill(0))).then(() => granted.push(index));
+  const turns = [];
+  while (tasks.length > 0) {
+    await new Promise(setImmediate);
+    turns.push(new Set(granted.splice(0)));
+    tasks.shift()?.();
   }
+  return turns;
+}
+
+describe('results of costly requests that arrive together', () => {
+  test.each([10, 100, 1000])(
+    'go on until they have 10,000 counters in a turn, if each has %i counters',
+    async (size) => {
+      const inTurn = 10_000 / size;
+      const turns = await turnsOf(Array(2 * inTurn + 1).fill(size));
+      expect(turns.map((turn) => turn.size)).toEqual([inTurn, inTurn, 2]);
+    },
+  );
+
+  test('go on in the order of arrival, even if one of them alone is above the limit', async () => {
+    const turns = await turnsOf([9999, 50_000, 50_000, 0, 1]);
+    expect(turns).toEqual([new Set([0, 1]), new Set([2]), new Set([3, 4, 'new'])]);
+  });
+
+  test('hold back a new costly request only while one of them still waits', async () => {
+    const turns = await turnsOf([10_000, 10_000, 100]);
+    expect(turns).toEqual([new Set([0]), new Set([1]), new Set([2, 'new'])]);
+  });
+
+  test('all go on, even if the server has nothing else to do', async () => {
+    const shared = new Turns(new VirtualClock(), setImmediate);
+    const results = [1, 2, 3].map(() => shared.resume(Promise.resolve(Array(10_000).fill(0))));
+    expect(await Promise.all(results)).toHaveLength(3);
+  });
 });
 
 /**

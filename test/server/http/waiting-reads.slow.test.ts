@@ -22,12 +22,12 @@ test('at the limit, reads of several counters are refused until the store answer
 });
 
 test.each([
-  ['/counters', 'list'],
-  ['/counters?order=value', 'largest'],
-  ['/counters?order=balance', 'largest'],
+  ['/counters?limit=1000', 'list'],
+  ['/counters?order=value&limit=1000', 'largest'],
+  ['/counters?order=balance&limit=1000', 'largest'],
   ['/metrics?counters=k', 'list'],
 ])(
-  'requests for %s that get their results together do not build their responses together',
+  'requests for %s that get large results together do not all build their responses at once',
   async (path, method) => {
     let [inThisTurn, most] = [0, 0];
     const onRequest = (): void => {
@@ -35,12 +35,13 @@ test.each([
       setImmediate(() => (inThisTurn = 0));
     };
     const { store, send } = await serveCallers('TCP', { onRequest });
-    await store.increment(Array.from({ length: 100 }, (_, n) => ({ key: `k${n}`, amount: 1 })));
+    await store.increment(Array.from({ length: 1000 }, (_, n) => ({ key: `k${n}`, amount: 1 })));
     const release = holdBack(store, method);
     const callers = [];
-    for (let n = 0; n < 20; n++) callers.push(await send(requestText('GET', path)));
+    for (let n = 0; n < 50; n++) callers.push(await send(requestText('GET', path)));
     release();
     for (const caller of callers) expect((await caller.response()).status).toBe(200);
-    expect(most).toBeLessThan(5);
+    // Ten results go on in a turn, and the turn that this test counts can overlap two of the server's turns.
+    expect(most).toBeLessThanOrEqual(20);
   },
 );
