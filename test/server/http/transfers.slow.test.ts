@@ -2,10 +2,13 @@
 import type { EventEmitter } from 'node:events';
 import { describe, expect, test } from 'vitest';
 import { CounterClient } from '../../../src/client/client.ts';
+import { pause } from '../../../src/common/runtime/clock.ts';
 import { shuffled, streams } from '../../../src/common/sim/random.ts';
+import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import page from '../../../src/server/page/page.html';
 import { eventually, until } from '../../support/eventually.ts';
 import { requestText } from '../../support/http/connection.ts';
+import { NO_TIMEOUTS } from '../../support/http/serve-in-process.ts';
 import { reset } from '../../support/http/transport.ts';
 import { run } from '../../support/process/program.ts';
 import { type Caller, holdBack, serveCallers } from './callers.ts';
@@ -163,6 +166,38 @@ describe.each(['TCP', 'TLSv1.3'] as const)('over %s', (transport) => {
     const caller = await leaveUnread(LARGE_WRITE);
     const closed = server.close();
     expect(await statusOf(caller)).toBe(200);
+    await closed;
+  });
+
+  test.each([
+    ['a large read', LARGE_READ],
+    ['a large write', LARGE_WRITE],
+    ['a single increment', requestText('POST', '/counter/incr/k')],
+  ])(
+    'with the default limits, a stopping server finishes the response to %s, and closes an idle connection meanwhile',
+    async (_, text) => {
+      const { server, send, leaveUnread } = await serveCallers(transport);
+      const idle = await send(requestText('GET', '/health'));
+      await idle.response();
+      const caller = await leaveUnread(text);
+      const closed = server.close();
+      await until(() => idle.remote.destroyed);
+      expect(caller.remote.destroyed).toBe(false);
+      expect(await statusOf(caller)).toBe(200);
+      await closed;
+    },
+  );
+
+  test('with the default limits, a stopping server waits for an unread response until its timeout, and no longer', async () => {
+    const clock = new VirtualClock();
+    const timeouts = { ...NO_TIMEOUTS, stopMs: 5000 };
+    const { server, leaveUnread } = await serveCallers(transport, { clock, timeouts });
+    const { remote } = await leaveUnread(LARGE_READ);
+    const closed = server.close();
+    await clock.run(pause(clock, 4999));
+    expect(remote.destroyed).toBe(false);
+    await clock.run(pause(clock, 1));
+    expect(remote.destroyed).toBe(true);
     await closed;
   });
 
