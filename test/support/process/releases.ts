@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * twenty are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.14.
+ * twenty-one are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.15.
  */
 export const ORACLES = [
   'ee53c80',
@@ -47,6 +47,7 @@ export const ORACLES = [
   '28f2070c',
   'b2dac47e',
   'a6153c7b',
+  '5b2c7d0e',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
