@@ -165,7 +165,7 @@ export interface Changes {
 }
 
 export interface ChangedCounter extends NamedCounter {
-  /** The position of its latest change. */
+  /** The sequence number of this counter's latest change, which can be compared with `Changes.position`. */
   readonly changedAt: number;
 }
 

@@ -4,7 +4,7 @@ import { DiskReplica } from '../../../src/server/cluster/disk-replica.ts';
 import { DiskError, MemoryFiles } from '../../support/store/memory-files.ts';
 import { SimDiskStore } from '../../support/store/sim-disk-store.ts';
 
-test('an empty merge rejects while the disk has failed, even if the failed write held no increments', async () => {
+test('after the disk has failed during a snapshot, a merge from a peer rejects even if it has no totals to store', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles());
   await sim.run(sim.add('likes'));
   // The next record in the log belongs to a snapshot.

@@ -174,7 +174,7 @@ describe('a response', () => {
     await expect(asker.ask('a:1', 'here', PING, 1000)).rejects.toThrow(RpcError);
   });
 
-  test('is rejected if it was meant for the same request from another process', async () => {
+  test('that was signed for one process is rejected when it is replayed to another process that sends an identical request', async () => {
     const listener = new Listener('here');
     let earlier = '';
     await asking(listener, async (signed, deliver) => (earlier = await deliver(signed))).ask(

@@ -91,7 +91,7 @@ describe.each([
       expect(readFileSync(file, 'utf8')).toBe((await run(SERVER, args())).stdout);
     });
 
-    test('fails with one line unless the file has room for every byte', async () => {
+    test('fails with a one-line error if its output file fills up, even at the last byte, and succeeds if the output just fits', async () => {
       const { length } = (await run(SERVER, args())).stdout;
       for (const room of [0, length >> 1, length - 1])
         expect(await withRoom(room, args())).toMatchObject(incomplete('EFBIG'));
