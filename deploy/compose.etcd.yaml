@@ -3,6 +3,8 @@
 # project:
 #
 #   docker compose --project-name g-counter-etcd --file deploy/compose.etcd.yaml up --build --detach
+#
+# That command does not apply a changed token: for that, see docs/etcd.md#change-or-upgrade-under-compose.
 
 x-any: &any
   restart: unless-stopped

@@ -4,7 +4,8 @@
 #
 #   docker compose --project-name g-counter --file deploy/compose.yaml up --build --detach
 #
-# The servers are published on 127.0.0.1, on ports 8081 to 8083.
+# The servers are published on 127.0.0.1, on ports 8081 to 8083. Neither command applies a changed secret: for that, see
+# docs/operations.md#change-or-upgrade-under-compose. To restore a backup, see docs/backups.md#restore-a-backup.
 
 x-server: &server
   image: g-counter

@@ -4,6 +4,7 @@
 #     --from-literal=token=$(openssl rand -hex 32)
 #
 # Build the image from deploy/Dockerfile, push it to a registry that your nodes can reach, and set `image` below.
+# Pods only read the secret when they start: see docs/operations.md#change-or-upgrade-on-kubernetes.
 apiVersion: v1
 kind: Service
 metadata:

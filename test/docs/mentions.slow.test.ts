@@ -64,9 +64,9 @@ test.each(Object.entries(programs))(
 /** Flags of other programs: curl, Docker, etcd, npm, Node.js, rsync, systemd and Vitest. */
 const foreignFlags = [
   '--advertise-client-urls',
+  '--all',
   '--auto-compaction-mode',
   '--auto-compaction-retention',
-  '--build',
   '--build-arg',
   '--bump-revision',
   '--cacert',
@@ -76,8 +76,10 @@ const foreignFlags = [
   '--config',
   '--detach',
   '--enable-source-maps',
-  '--env',
+  '--entrypoint',
+  '--env-file',
   '--file',
+  '--force-recreate',
   '--initial-advertise-peer-urls',
   '--initial-cluster',
   '--initial-cluster-token',
@@ -91,22 +93,33 @@ const foreignFlags = [
   '--max-request-bytes',
   '--max-txn-ops',
   '--name',
+  '--no-deps',
   '--no-file-parallelism',
+  '--no-recreate',
+  '--no-start',
+  '--now',
   '--physical',
   '--project',
   '--project-name',
   '--publish',
+  '--quiet',
   '--quota-backend-bytes',
   '--read-only',
   '--reference',
+  '--restart',
   '--retry',
   '--retry-all-errors',
   '--retry-connrefused',
+  '--rm',
   '--security-opt',
+  '--services',
   '--silent',
   '--snapshot-count',
+  '--stop-timeout',
   '--tag',
   '--volume',
+  '--volumes-from',
+  '--wait',
   '--write-out',
 ];
 
@@ -154,8 +167,12 @@ test('the docs mention exactly the environment variables that the programs, scri
     ...spansOf(allText).filter((span) => /^[A-Z]+(?:_[A-Z]+)+$/.test(span)),
     ...spansOf(allText).filter((span) => known.includes(span)),
   ];
-  // These variables are read by etcdctl and Node.js, not by our programs.
-  expect(sorted(written).filter((name) => !/^(?:ETCDCTL|NODE_EXTRA)_/.test(name))).toEqual(known);
+  // These variables are read by etcdctl, Node.js and the shell, not by our programs.
+  expect(sorted(written).filter((name) => !/^(?:ETCDCTL_|NODE_EXTRA_|PWD$)/.test(name))).toEqual(known);
+});
+
+test("the docs export only the variables of etcdctl, so a server that starts from the reader's shell gets no stale setting", () => {
+  expect(allText.match(/\bexport (?!ETCDCTL_)[A-Z_]+=/g)).toBeNull();
 });
 
 test('the docs list exactly the metrics that the server exposes, with the correct types', async () => {
