@@ -8,25 +8,22 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'n
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import {
   Container,
+  ETCD_IMAGES,
   Load,
   compose,
   docker,
   ensureBase,
-  ensureImage,
-  missingPrograms,
-  obstacle,
+  ensureEtcdImages,
+  etcdObstacle,
   untilHealthy,
 } from '../support/process/containers.ts';
 import { until } from '../support/eventually.ts';
 import { freeBasePort } from '../support/process/servers.ts';
 
-const absent = missingPrograms(['etcd', 'etcdctl', 'haproxy']);
-const missing = obstacle() ?? (absent.length > 0 ? `there is no ${absent.join(', ')}` : undefined);
+const missing = etcdObstacle();
 const suffix = missing === undefined ? '' : ` (skipped: ${missing})`;
 
 const project = `g-counter-etcd-test-${process.pid}`;
-const ETCD_IMAGE = `g-counter-test-etcd-${process.pid}`;
-const HAPROXY_IMAGE = `g-counter-test-haproxy-${process.pid}`;
 const TOKEN = 'deploy/secrets/token';
 
 describe.skipIf(missing !== undefined)(`servers, etcd and HAProxy in Docker containers${suffix}`, () => {
@@ -47,21 +44,12 @@ describe.skipIf(missing !== undefined)(`servers, etcd and HAProxy in Docker cont
 
   const run = (...args: string[]): string =>
     compose(['--project-name', project, '--file', 'deploy/compose.etcd.yaml', ...args], {
-      ETCD_IMAGE,
-      HAPROXY_IMAGE,
+      ...ETCD_IMAGES,
       PORT: `${port}`,
     });
 
   beforeAll(async () => {
-    removals.push(
-      ensureBase(),
-      ensureImage(ETCD_IMAGE, ['etcd', 'etcdctl'], ['CMD ["etcd"]']),
-      ensureImage(
-        HAPROXY_IMAGE,
-        ['haproxy'],
-        ['CMD ["haproxy", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]', 'USER 99:99'],
-      ),
-    );
+    removals.push(ensureBase(), ...ensureEtcdImages());
     mkdirSync('deploy/secrets', { recursive: true, mode: 0o700 });
     if (!existsSync(TOKEN)) writeFileSync(TOKEN, randomBytes(32).toString('hex'));
     chmodSync(TOKEN, 0o644);

@@ -23,11 +23,14 @@ export const BASE = /^ARG NODE_IMAGE=(\S+)$/m.exec(readFileSync('deploy/Dockerfi
 
 const hasImage = (name: string): boolean => spawnSync('docker', ['image', 'inspect', name]).status === 0;
 
+/** Whether `docker compose` works. Otherwise, only the older program `docker-compose` can be available. */
+export const hasComposePlugin = (): boolean => spawnSync('docker', ['compose', 'version']).status === 0;
+
 /** Returns the reason why containers cannot run on this machine, or undefined if they can. */
 export function obstacle(): string | undefined {
   if (spawnSync('docker', ['version']).status !== 0) return 'no Docker answers';
-  const composes = [spawnSync('docker', ['compose', 'version']), spawnSync('docker-compose', ['version'])];
-  if (composes.every(({ status }) => status !== 0)) return 'there is no Compose';
+  if (!hasComposePlugin() && spawnSync('docker-compose', ['version']).status !== 0)
+    return 'there is no Compose';
   if (!hasImage(BASE) && process.platform !== 'linux') return `there is no image ${BASE}`;
   return undefined;
 }
@@ -37,8 +40,7 @@ export function obstacle(): string | undefined {
  * Throws with its error output if it fails.
  */
 export function compose(args: readonly string[], env: Readonly<Record<string, string>>): string {
-  const isPlugin = spawnSync('docker', ['compose', 'version']).status === 0;
-  const [program, words] = isPlugin ? ['docker', ['compose']] : ['docker-compose', []];
+  const [program, words] = hasComposePlugin() ? ['docker', ['compose']] : ['docker-compose', []];
   const options = { encoding: 'utf8', env: { ...process.env, ...env } } as const;
   const { status, stdout, stderr } = spawnSync(program, [...words, ...args], options);
   if (status !== 0) throw new Error(`Compose ends with status ${status}: ${stderr}`);
@@ -52,9 +54,11 @@ function programBy(name: string): string | undefined {
   return status === 0 ? realpathSync(stdout.trim()) : undefined;
 }
 
-/** Returns the programs in `names` that are not installed on this machine. */
-export const missingPrograms = (names: readonly string[]): string[] =>
-  names.filter((name) => programBy(name) === undefined);
+/** Returns the reason why the containers of deploy/compose.etcd.yaml cannot run here, or undefined if they can. */
+export function etcdObstacle(): string | undefined {
+  const absent = ['etcd', 'etcdctl', 'haproxy'].filter((name) => programBy(name) === undefined);
+  return obstacle() ?? (absent.length > 0 ? `there is no ${absent.join(', ')}` : undefined);
+}
 
 /**
  * Creates the image `name`, unless it exists, from programs of this machine and their libraries, so that nothing has to
@@ -94,8 +98,27 @@ export function ensureImage(
   return () => spawnSync('docker', ['image', 'rm', name]);
 }
 
-/** Creates the base image, unless it exists, from this machine's Node.js and the programs that the Dockerfile runs. */
-export const ensureBase = (): (() => void) => ensureImage(BASE, ['node', 'sh', 'mkdir', 'chown', 'chmod']);
+/** The programs that the Dockerfile runs. */
+export const BASE_PROGRAMS = ['node', 'sh', 'mkdir', 'chown', 'chmod'];
+
+/** Creates the base image from this machine's programs, unless it exists. */
+export const ensureBase = (): (() => void) => ensureImage(BASE, BASE_PROGRAMS);
+
+/** The variables that make deploy/compose.etcd.yaml use the images of `ensureEtcdImages`. */
+export const ETCD_IMAGES = {
+  ETCD_IMAGE: `g-counter-test-etcd-${process.pid}`,
+  HAPROXY_IMAGE: `g-counter-test-haproxy-${process.pid}`,
+};
+
+/** Creates images of etcd and HAProxy from this machine's programs, and returns the functions that remove them. */
+export const ensureEtcdImages = (): (() => void)[] => [
+  ensureImage(ETCD_IMAGES.ETCD_IMAGE, ['etcd', 'etcdctl'], ['CMD ["etcd"]']),
+  ensureImage(
+    ETCD_IMAGES.HAPROXY_IMAGE,
+    ['haproxy'],
+    ['CMD ["haproxy", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]', 'USER 99:99'],
+  ),
+];
 
 /** Waits until Docker calls a container healthy. Otherwise rejects with the output of the latest health checks. */
 export const untilHealthy = (name: string): Promise<void> =>

@@ -1,0 +1,192 @@
+/** Reads the procedures for Docker and Compose from the manual, and runs them, also with an operator's mistakes. */
+import { readdirSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { Operator, commandsUnder } from '../support/docs/operator.ts';
+import { eventually } from '../support/eventually.ts';
+import {
+  BASE,
+  BASE_PROGRAMS,
+  Container,
+  ETCD_IMAGES,
+  ensureEtcdImages,
+  ensureImage,
+  etcdObstacle,
+  hasComposePlugin,
+  obstacle,
+} from '../support/process/containers.ts';
+import { freeBasePort } from '../support/process/servers.ts';
+
+/** Only Linux can build an image from its own programs. Other systems need the real base image. */
+const NODE_IMAGE = process.platform === 'linux' ? `g-counter-test-base-${process.pid}` : BASE;
+const PROGRAMS = [...BASE_PROGRAMS, ...'cp find gzip head ls mktemp mv rm rmdir sync tar touch'.split(' ')];
+
+const [CHECK] = commandsUnder('operations.md', 'Check a server');
+const [CHECK_TOKENS] = commandsUnder('operations.md', 'Replacing the main token');
+const [BACK_UP] = commandsUnder('backups.md', 'Take a backup');
+const [RESTORE_INTO, IN_DOCKER, IN_COMPOSE] = commandsUnder('backups.md', 'Restore under Docker or Compose');
+const [EXPORT, MERGE = 'false'] = commandsUnder('etcd.md', 'Back up and restore under Compose');
+
+const DOCKER = {
+  name: 'Docker',
+  missing: obstacle(),
+  addresses: 1,
+  tokenFile: 'counter.env',
+  install: commandsUnder('operations.md', 'Containers'),
+  apply: commandsUnder('operations.md', 'Change or upgrade under Docker')[0],
+  backUp: BACK_UP,
+  restore: `${RESTORE_INTO}\n${IN_DOCKER}`,
+};
+const COMPOSE = {
+  ...DOCKER,
+  name: 'Compose',
+  addresses: 3,
+  tokenFile: 'deploy/secrets/token',
+  install: commandsUnder('operations.md', 'Compose'),
+  apply: commandsUnder('operations.md', 'Change or upgrade under Compose')[0],
+  restore: `${RESTORE_INTO}\n${IN_COMPOSE}`,
+};
+const ON_ETCD = {
+  ...COMPOSE,
+  name: 'Compose on etcd',
+  missing: etcdObstacle(),
+  addresses: 1,
+  install: commandsUnder('etcd.md', 'In containers'),
+  apply: commandsUnder('etcd.md', 'Change or upgrade under Compose')[0],
+  backUp: EXPORT,
+  restore: MERGE,
+};
+
+const removals: (() => void)[] = [];
+beforeAll(() => {
+  if (DOCKER.missing === undefined) removals.push(ensureImage(NODE_IMAGE, PROGRAMS));
+  if (ON_ETCD.missing === undefined) removals.push(...ensureEtcdImages());
+});
+afterAll(() => {
+  for (const remove of removals) remove();
+});
+
+/** Starts a deployment as the manual says, and adds 100 to the counter `likes`. */
+async function start(deployment: typeof DOCKER) {
+  const port = await freeBasePort(3);
+  const operator = new Operator(port, { NODE_IMAGE, ...ETCD_IMAGES });
+  onTestFinished(() => operator.cleanUp());
+  const urls = Array.from({ length: deployment.addresses }, (_, n) => `http://127.0.0.1:${port + n}`);
+  const token = () => operator.read(deployment.tokenFile).replace('TOKEN=', '').trim();
+  const first = new Container('', deployment.name, () => port, token);
+  const add = (amount: number) => first.add('likes', amount, `add-${amount}`);
+  const allHave = (value: number) =>
+    eventually(async () => {
+      for (const url of urls)
+        expect(await operator.follow(CHECK, { url, token: token() })).toContain(`"value":${value},`);
+    });
+  /** Backs up the last server, which in a cluster does not have the default node id. Resolves with the file's name. */
+  const backUp = async () => {
+    await operator.follow(deployment.backUp, { url: urls.at(-1) ?? '', token: token() });
+    return readdirSync(operator.directory).find((name) => name.startsWith('counters-')) ?? '';
+  };
+  /** Expects that a restore fails with a truncated copy of the backup, with a mistyped name, and without a name. */
+  const makeMistakes = async (file: string) => {
+    operator.write('damaged', operator.read(file).slice(0, -10));
+    for (const backup of ['damaged', 'mistyped', ''])
+      expect((await operator.attempt(deployment.restore, { backup })).status).not.toBe(0);
+  };
+  for (const commands of deployment.install) await operator.follow(commands);
+  await add(100);
+  await allHave(100);
+  return { operator, urls, token, first, add, allHave, backUp, makeMistakes };
+}
+
+const titleOf = ({ name, missing }: typeof DOCKER) =>
+  missing === undefined ? name : `${name} (skipped: ${missing})`;
+
+for (const deployment of [DOCKER, COMPOSE, ON_ETCD]) {
+  describe.skipIf(deployment.missing !== undefined)(
+    `with the manual's commands for ${titleOf(deployment)}`,
+    () => {
+      test('every server refuses a replaced token, accepts the new token, and keeps its counts', async () => {
+        const { operator, urls, token, allHave } = await start(deployment);
+        const old = token();
+        operator.write(
+          deployment.tokenFile,
+          operator.read(deployment.tokenFile).replace(old, 'n'.repeat(64)),
+        );
+        await operator.follow(deployment.apply);
+        for (const url of urls)
+          expect(await operator.follow(CHECK_TOKENS, { url, old, token: token() })).toBe('401\n200\n');
+        await allHave(100);
+      });
+
+      test('a restore on a new machine is exact, a mistake starts no server, and a second run loses nothing', async () => {
+        const { operator, add, allHave, backUp, makeMistakes } = await start(deployment);
+        const backup = await backUp();
+        await operator.loseMachine();
+        await operator.follow(deployment.install[0]);
+        await makeMistakes(backup);
+        expect(await operator.list('container')).toEqual([]);
+        const restore = () => operator.follow(deployment.restore, { backup });
+        // The older Compose does not wait for the server on etcd, so the merge script can ask to be run again.
+        await (deployment === ON_ETCD && !hasComposePlugin() ? eventually(restore) : restore());
+        await allHave(100);
+        await add(7);
+        await operator.attempt(deployment.restore, { backup });
+        await allHave(107);
+      });
+    },
+  );
+}
+
+describe.skipIf(DOCKER.missing !== undefined)(
+  `with the manual's commands for existing data in ${titleOf(DOCKER)}`,
+  () => {
+    test('a restore of a single server keeps its old data in the volume, and a mistake changes nothing', async () => {
+      const { operator, add, allHave, backUp, makeMistakes } = await start(DOCKER);
+      const backup = await backUp();
+      await add(50);
+      await makeMistakes(backup);
+      await allHave(150);
+      await operator.follow(DOCKER.restore, { backup });
+      await allHave(100);
+      const kept = await operator.follow(
+        `docker exec counter head /data/restore-${backup}/old/counters.json`,
+      );
+      expect(JSON.parse(kept)).toEqual({ likes: { 'node-1': 150 } });
+    });
+
+    test('a restore into a cluster that has started empty keeps what the cluster has counted since', async () => {
+      const { operator, add, allHave, backUp } = await start(COMPOSE);
+      const backup = await backUp();
+      await operator.loseMachine();
+      await operator.follow(COMPOSE.install.join('\n'));
+      await allHave(0);
+      await add(7);
+      expect(await operator.follow(COMPOSE.restore, { backup })).toContain("of node 'node-3'");
+      await allHave(107);
+    });
+
+    test('a move is exact, and refuses a truncated archive and a second run', async () => {
+      const { operator, add, allHave } = await start(DOCKER);
+      const unpack = commandsUnder('backups.md', 'On the new machine').at(-1) ?? 'false';
+      await operator.follow(commandsUnder('backups.md', 'On the old machine').at(-1) ?? 'false');
+      await operator.loseMachine();
+      await operator.follow(
+        `${DOCKER.install[0]}\nmv saved.tgz whole.tgz; head -c 200 whole.tgz > saved.tgz`,
+      );
+      expect((await operator.attempt(unpack)).status).not.toBe(0);
+      expect(await operator.list('container')).toEqual([]);
+      await operator.follow(`mv whole.tgz saved.tgz\n${unpack}`);
+      await add(7);
+      expect((await operator.attempt(unpack)).status).not.toBe(0);
+      await allHave(107);
+    });
+
+    test('the steps after a rollback keep the counts, and give the server a new replica id', async () => {
+      const { operator, first, add, allHave } = await start(DOCKER);
+      await operator.follow(
+        commandsUnder('backups.md', 'A disk put back to an earlier state').at(-1) ?? 'false',
+      );
+      await add(7);
+      await allHave(107);
+      expect(await first.replicas('likes')).toHaveLength(2);
+    });
+  },
+);

@@ -1,0 +1,100 @@
+/**
+ * Runs the manual's commands for Docker and Compose as an operator would, but in a temporary copy of the project. Every
+ * image, container, volume and Compose project gets a random prefix, and every port is a free one, so that the commands
+ * cannot reach a developer's own servers or secrets.
+ */
+import { spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { docker, hasComposePlugin } from '../process/containers.ts';
+import { run, temporaryDirectory } from '../process/program.ts';
+import { textOf } from './documents.ts';
+import { blocksOf } from './markdown.ts';
+
+/** Returns the code blocks between a heading of a page in docs/ and the next heading. Throws if there is none. */
+export function commandsUnder(page: string, heading: string): [string, ...string[]] {
+  const sections = textOf(`docs/${page}`).split(/^##+ /m);
+  const section = sections.find((each) => each.startsWith(`${heading}\n`)) ?? '';
+  // The code blocks of a numbered list are indented.
+  const [first, ...others] = blocksOf(section.replaceAll(/^ +/gm, '')).map(({ lines }) => lines.join('\n'));
+  if (first === undefined) throw new Error(`${page} has no commands under "${heading}"`);
+  return [first, ...others];
+}
+
+/** Matches `counter` and `g-counter` at the start of a name in Docker, but not in the names of files or programs. */
+const DOCKER_NAME = /(?<![\w/.-])(?:g-)?counter(?![\w/.]|-server)/g;
+const COMPOSE_FILES = ['deploy/compose.yaml', 'deploy/compose.etcd.yaml'];
+
+export class Operator {
+  readonly directory = temporaryDirectory();
+  readonly #prefix = `manual-${randomBytes(6).toString('hex')}`;
+  readonly #hasPlugin = hasComposePlugin();
+  readonly #port: number;
+  readonly #images: Readonly<Record<string, string>>;
+
+  /** The servers get `port` and the next two ports. `images` has the variables that name images, such as `NODE_IMAGE`. */
+  constructor(port: number, images: Readonly<Record<string, string>>) {
+    this.#port = port;
+    this.#images = images;
+    const built = readdirSync('dist').filter((name) => /\.(?:cjs|map|sha256)$/.test(name));
+    const paths = [
+      ['.dockerignore', 'LICENSE', 'package.json', 'package-lock.json', 'tsconfig.json', 'bin', 'src'],
+      ['deploy/Dockerfile', 'deploy/haproxy.cfg', 'docs/merge-export.mjs'],
+      built.map((name) => `dist/${name}`),
+    ];
+    for (const path of paths.flat()) cpSync(path, join(this.directory, path), { recursive: true });
+    for (const path of COMPOSE_FILES) this.write(path, this.#renamed(readFileSync(path, 'utf8')));
+  }
+
+  read(path: string): string {
+    return readFileSync(join(this.directory, path), 'utf8');
+  }
+
+  write(path: string, text: string): void {
+    writeFileSync(join(this.directory, path), text);
+  }
+
+  /** Runs commands with these shell variables. As in a terminal, a failed line does not keep the next from running. */
+  attempt(commands: string, variables: Readonly<Record<string, string>> = {}) {
+    const port = this.#port;
+    let script = this.#renamed(commands)
+      .replaceAll('127.0.0.1:8080', `127.0.0.1:${port}`)
+      .replaceAll('docker build ', 'docker build --build-arg NODE_IMAGE ');
+    // These are the changes that the manual names for the older program.
+    if (!this.#hasPlugin)
+      script = script.replaceAll('docker compose', 'docker-compose').replaceAll(' --wait', '');
+    const ports = { PORT: `${port}`, PORT_1: `${port}`, PORT_2: `${port + 1}`, PORT_3: `${port + 2}` };
+    const env = { ...process.env, no_proxy: '*', ...ports, ...this.#images, ...variables };
+    return run('sh', ['-c', script], { cwd: this.directory, env });
+  }
+
+  /** Runs commands like `attempt`, and resolves with their output. Rejects if they fail. */
+  async follow(commands: string, variables: Readonly<Record<string, string>> = {}): Promise<string> {
+    const { status, stdout, stderr } = await this.attempt(commands, variables);
+    if (status !== 0) throw new Error(`status ${status} from:\n${commands}\n${stdout}\n${stderr}`);
+    return stdout;
+  }
+
+  /** Resolves with the ids of this operator's running containers, volumes or networks. */
+  async list(kind: 'container' | 'volume' | 'network', ...flags: string[]): Promise<string[]> {
+    const ids = await docker(kind, 'ls', '--quiet', '--filter', `name=${this.#prefix}`, ...flags);
+    return ids.match(/\S+/g) ?? [];
+  }
+
+  /** Removes this operator's containers, volumes and networks, which leaves only the files and the image. */
+  async loseMachine(): Promise<void> {
+    for (const id of await this.list('container', '--all')) await docker('rm', '--force', '--volumes', id);
+    for (const kind of ['volume', 'network'] as const)
+      for (const id of await this.list(kind)) await docker(kind, 'rm', id);
+  }
+
+  async cleanUp(): Promise<void> {
+    await this.loseMachine();
+    spawnSync('docker', ['image', 'rm', this.#renamed('g-counter')]);
+  }
+
+  #renamed(text: string): string {
+    return text.replaceAll(DOCKER_NAME, `${this.#prefix}-$&`);
+  }
+}
