@@ -4,21 +4,14 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { Operator, commandsUnder } from '../support/docs/operator.ts';
 import { eventually } from '../support/eventually.ts';
 import {
-  BASE,
-  BASE_PROGRAMS,
   Container,
-  ETCD_IMAGES,
+  ensureBase,
   ensureEtcdImages,
-  ensureImage,
   etcdObstacle,
   hasComposePlugin,
   obstacle,
 } from '../support/process/containers.ts';
 import { freeBasePort } from '../support/process/servers.ts';
-
-/** Only Linux can build an image from its own programs. Other systems need the real base image. */
-const NODE_IMAGE = process.platform === 'linux' ? `g-counter-test-base-${process.pid}` : BASE;
-const PROGRAMS = [...BASE_PROGRAMS, ...'cp find gzip head ls mktemp mv rm rmdir sync tar touch'.split(' ')];
 
 const [CHECK] = commandsUnder('operations.md', 'Check a server');
 const [CHECK_TOKENS] = commandsUnder('operations.md', 'Replacing the main token');
@@ -58,7 +51,7 @@ const ON_ETCD = {
 
 const removals: (() => void)[] = [];
 beforeAll(() => {
-  if (DOCKER.missing === undefined) removals.push(ensureImage(NODE_IMAGE, PROGRAMS));
+  if (DOCKER.missing === undefined) removals.push(ensureBase());
   if (ON_ETCD.missing === undefined) removals.push(...ensureEtcdImages());
 });
 afterAll(() => {
@@ -68,7 +61,7 @@ afterAll(() => {
 /** Starts a deployment as the manual says, and adds 100 to the counter `likes`. */
 async function start(deployment: typeof DOCKER) {
   const port = await freeBasePort(3);
-  const operator = new Operator(port, { NODE_IMAGE, ...ETCD_IMAGES });
+  const operator = new Operator(port);
   onTestFinished(() => operator.cleanUp());
   const urls = Array.from({ length: deployment.addresses }, (_, n) => `http://127.0.0.1:${port + n}`);
   const token = () => operator.read(deployment.tokenFile).replace('TOKEN=', '').trim();

@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { docker, hasComposePlugin } from '../process/containers.ts';
+import { ETCD_IMAGES, docker, hasComposePlugin } from '../process/containers.ts';
 import { run, temporaryDirectory } from '../process/program.ts';
 import { textOf } from './documents.ts';
 import { blocksOf } from './markdown.ts';
@@ -31,12 +31,10 @@ export class Operator {
   readonly #prefix = `manual-${randomBytes(6).toString('hex')}`;
   readonly #hasPlugin = hasComposePlugin();
   readonly #port: number;
-  readonly #images: Readonly<Record<string, string>>;
 
-  /** The servers get `port` and the next two ports. `images` has the variables that name images, such as `NODE_IMAGE`. */
-  constructor(port: number, images: Readonly<Record<string, string>>) {
+  /** The servers get `port` and the next two ports. */
+  constructor(port: number) {
     this.#port = port;
-    this.#images = images;
     const built = readdirSync('dist').filter((name) => /\.(?:cjs|map|sha256)$/.test(name));
     const paths = [
       ['.dockerignore', 'LICENSE', 'package.json', 'package-lock.json', 'tsconfig.json', 'bin', 'src'],
@@ -58,14 +56,12 @@ export class Operator {
   /** Runs commands with these shell variables. As in a terminal, a failed line does not keep the next from running. */
   attempt(commands: string, variables: Readonly<Record<string, string>> = {}) {
     const port = this.#port;
-    let script = this.#renamed(commands)
-      .replaceAll('127.0.0.1:8080', `127.0.0.1:${port}`)
-      .replaceAll('docker build ', 'docker build --build-arg NODE_IMAGE ');
+    let script = this.#renamed(commands).replaceAll('127.0.0.1:8080', `127.0.0.1:${port}`);
     // These are the changes that the manual names for the older program.
     if (!this.#hasPlugin)
       script = script.replaceAll('docker compose', 'docker-compose').replaceAll(' --wait', '');
     const ports = { PORT: `${port}`, PORT_1: `${port}`, PORT_2: `${port + 1}`, PORT_3: `${port + 2}` };
-    const env = { ...process.env, no_proxy: '*', ...ports, ...this.#images, ...variables };
+    const env = { ...process.env, no_proxy: '*', ...ports, ...ETCD_IMAGES, ...variables };
     return run('sh', ['-c', script], { cwd: this.directory, env });
   }
 
@@ -84,7 +80,12 @@ export class Operator {
 
   /** Removes this operator's containers, volumes and networks, which leaves only the files and the image. */
   async loseMachine(): Promise<void> {
-    for (const id of await this.list('container', '--all')) await docker('rm', '--force', '--volumes', id);
+    for (const id of await this.list('container', '--all')) {
+      const volumes = await docker('inspect', '--format', '{{range .Mounts}}{{println .Name}}{{end}}', id);
+      await docker('rm', '--force', id);
+      // `docker rm --volumes` would miss an anonymous volume that the container has taken over from a replaced one.
+      for (const name of volumes.match(/^[\da-f]{64}$/gm) ?? []) await docker('volume', 'rm', name);
+    }
     for (const kind of ['volume', 'network'] as const)
       for (const id of await this.list(kind)) await docker(kind, 'rm', id);
   }

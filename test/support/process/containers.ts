@@ -98,8 +98,9 @@ export function ensureImage(
   return () => spawnSync('docker', ['image', 'rm', name]);
 }
 
-/** The programs that the Dockerfile runs. */
-export const BASE_PROGRAMS = ['node', 'sh', 'mkdir', 'chown', 'chmod'];
+/** The programs that the Dockerfile and the manual's procedures run in the image. */
+const BASE_PROGRAMS =
+  'chmod chown cp find gzip head ls mkdir mktemp mv node rm rmdir sh sync tar touch'.split(' ');
 
 /** Creates the base image from this machine's programs, unless it exists. */
 export const ensureBase = (): (() => void) => ensureImage(BASE, BASE_PROGRAMS);
