@@ -51,7 +51,8 @@ export function nodesOf(
 }
 
 /** Returns the number of replica ids that have a total. */
-export const nodeCount = ({ own, others }: CounterState): number => others.size + (own > 0 ? 1 : 0);
+export const nodeCount = ({ own, others }: Pick<CounterState, 'own' | 'others'>): number =>
+  others.size + (own > 0 ? 1 : 0);
 
 /**
  * Returns the totals by replica id, and the lower bound under LOWER_BOUND. Both merge by taking the larger value, so

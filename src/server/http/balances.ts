@@ -13,6 +13,8 @@ export interface Balance extends NamedCounter {
 
 /** The search for the largest balances examines at most this many counters, starting with the largest values. */
 const MAX_COMPARED = 4096;
+/** The two reads for one balance take about as long as listing this many counters. */
+const BALANCE_COST = 10;
 
 /**
  * Resolves with the `limit` largest balances, largest first, with ties sorted by key. The list is shorter if the rest
@@ -26,7 +28,7 @@ export async function largestBalances(
   limit: number,
 ): Promise<readonly Balance[]> {
   for (let compared = 2 * limit; ; compared = Math.min(4 * compared, MAX_COMPARED)) {
-    const found = await turns.resume(store.largest(prefix, compared));
+    const found = await turns.resume(store.largest(prefix, compared), BALANCE_COST);
     const keys = found.map(({ key }) => key).filter((key) => !key.endsWith(UNDONE));
     const all = await turns.read('keys', 2 * keys.length, () =>
       Promise.all(keys.map((key) => balanceOf(store, key))),

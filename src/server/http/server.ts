@@ -150,8 +150,8 @@ export class HttpServer {
     this.#server.maxHeadersCount = MAX_HEADERS + 1;
     // Without this timeout, a client that never reads its response would keep its connection forever.
     this.#server.timeout = timeouts.stallMs;
-    // Node's `close` calls this method, which takes a connection for idle once its response has called `end`, and destroys
-    // it with the unsent part of that response. `Connections.closeUnused` closes the idle connections instead.
+    // Disable `closeIdleConnections`, which Node's `close` calls. It treats a connection as idle once its response has called
+    // `end`, and destroys it with the unsent part of that response. `Connections.closeUnused` closes idle connections instead.
     this.#server.closeIdleConnections = (): void => {};
     this.#addListeners();
     const { access, metrics, page, openApi, clock, maxWatchers, maxNodes, bootId } = options;

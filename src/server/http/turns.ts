@@ -15,6 +15,7 @@
  * not count as work, and the rest would otherwise wait for many seconds.
  */
 import type { Clock } from '../../common/runtime/clock.ts';
+import type { NamedCounter } from '../store/store.ts';
 import { OVERLOADED } from './errors.ts';
 
 /** How long requests may work in one turn. */
@@ -31,7 +32,10 @@ const WRITE_BYTES = 512;
 const MAX_READING_BYTES = 256 * 2 ** 20;
 /** The approximate memory for each counter of such a read: for a call of `Store.read`, and for an entry of a list. */
 const COUNTER_BYTES = { keys: 1024, list: 256 };
-/** In each turn, the results of costly requests go on until they have this many counters together. */
+/**
+ * Each turn resumes costly requests until their results have this many counters together, so the last result can exceed the
+ * limit. A counter with several totals counts once for each, because a response shows them all.
+ */
 const COUNTERS_PER_TURN = 10_000;
 
 type Task = () => void;
@@ -59,7 +63,7 @@ export class Turns {
   #readingBytes = 0;
   /** How long requests have worked in this turn. */
   #spentMs = 0;
-  /** How many counters the results that have gone on in this turn have together. */
+  /** How much of `COUNTERS_PER_TURN` this turn has used. */
   #resumedCounters = 0;
   #hasCostlyRun = false;
   #hasAccepted = false;
@@ -123,11 +127,17 @@ export class Turns {
    * Resolves with the store's result for a costly request, as soon as `COUNTERS_PER_TURN` allows. Thousands of requests can
    * wait for the same scan or the same answer from etcd, and would otherwise all hold their responses at once. The limit is on
    * counters instead of requests, because a busy server has too few turns to give one to each short list.
+   *
+   * `extraCost` is added for each counter, by a caller that does more with the result than build a response.
    */
-  async resume<T>(reading: Promise<readonly T[]>): Promise<readonly T[]> {
+  async resume<T extends Pick<NamedCounter, 'nodeCount'>>(
+    reading: Promise<readonly T[]>,
+    extraCost = 0,
+  ): Promise<readonly T[]> {
     const result = await reading;
+    const counters = result.reduce((sum, { nodeCount = 1 }) => sum + Math.max(1, nodeCount) + extraCost, 0);
     await new Promise<void>((resolve) => {
-      this.#resuming.push({ resolve, counters: result.length });
+      this.#resuming.push({ resolve, counters });
       this.#resumeResults();
     });
     return result;

@@ -4,7 +4,7 @@
  * Each object is an immutable copy of the counter. It is cheap to create, because the map of totals by replica id is
  * only built when `nodes` is read.
  */
-import { type CounterState, nodesOf } from '../../common/crdt/counter-state.ts';
+import { type CounterState, nodeCount, nodesOf } from '../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import type { Counters } from './counters.ts';
 import type { ChangedCounter, Changes, NamedCounter } from './store.ts';
@@ -69,6 +69,10 @@ class View implements ChangedCounter {
     this.changedAt = changedAt;
     this.#nodeId = nodeId;
     this.#state = { own, suffix, others };
+  }
+
+  get nodeCount(): number {
+    return nodeCount(this.#state);
   }
 
   get nodes(): GCounter {

@@ -84,6 +84,8 @@ export interface NamedCounter {
   readonly value: number;
   /** The totals by replica id, in the order of the ids. Each access can build a new map. */
   readonly nodes: GCounter;
+  /** The size of `nodes`, without building that map. Undefined unless the counter comes directly from a store. */
+  readonly nodeCount?: number;
   /** The minimum value that `POST /sync` or a merge has set; 0 if there is none. */
   readonly lowerBound: number;
 }

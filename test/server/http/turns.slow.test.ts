@@ -33,9 +33,11 @@ test('one costly request runs in each turn of the event loop, in the order of ar
   await shared.next();
 });
 
+const resultOf = (length: number) => Promise.resolve(Array.from({ length }, () => ({ nodeCount: 1 })));
+
 /**
- * Lets results with these numbers of counters arrive together, while a new costly request waits. Resolves with what goes
- * on in each turn: the index of a result, or `new`.
+ * Lets results with these numbers of counters arrive together, while a new costly request waits. Resolves with what runs
+ * in each turn: the index of a result, or `new`.
  */
 async function turnsOf(sizes: readonly number[]) {
   const tasks: (() => void)[] = [];
@@ -44,7 +46,7 @@ async function turnsOf(sizes: readonly number[]) {
   await shared.next();
   void shared.next().then(() => granted.push('new'));
   for (const [index, size] of sizes.entries())
-    void shared.resume(Promise.resolve(Array(size).fill(0))).then(() => granted.push(index));
+    void shared.resume(resultOf(size)).then(() => granted.push(index));
   const turns = [];
   while (tasks.length > 0) {
     await new Promise(setImmediate);
@@ -56,7 +58,7 @@ async function turnsOf(sizes: readonly number[]) {
 
 describe('results of costly requests that arrive together', () => {
   test.each([10, 100, 1000])(
-    'go on until they have 10,000 counters in a turn, if each has %i counters',
+    'are resumed until they have 10,000 counters in a turn, if each has %i counters',
     async (size) => {
       const inTurn = 10_000 / size;
       const turns = await turnsOf(Array(2 * inTurn + 1).fill(size));
@@ -64,7 +66,7 @@ describe('results of costly requests that arrive together', () => {
     },
   );
 
-  test('go on in the order of arrival, even if one of them alone is above the limit', async () => {
+  test('are resumed in the order of arrival, even if one of them alone is above the limit', async () => {
     const turns = await turnsOf([9999, 50_000, 50_000, 0, 1]);
     expect(turns).toEqual([new Set([0, 1]), new Set([2]), new Set([3, 4, 'new'])]);
   });
@@ -74,9 +76,9 @@ describe('results of costly requests that arrive together', () => {
     expect(turns).toEqual([new Set([0]), new Set([1]), new Set([2, 'new'])]);
   });
 
-  test('all go on, even if the server has nothing else to do', async () => {
+  test('are all resumed, even if the server has nothing else to do', async () => {
     const shared = new Turns(new VirtualClock(), setImmediate);
-    const results = [1, 2, 3].map(() => shared.resume(Promise.resolve(Array(10_000).fill(0))));
+    const results = [1, 2, 3].map(() => shared.resume(resultOf(10_000)));
     expect(await Promise.all(results)).toHaveLength(3);
   });
 });

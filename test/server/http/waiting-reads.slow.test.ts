@@ -21,21 +21,25 @@ test('at the limit, reads of several counters are refused until the store answer
   for (const path of paths) expect((await ask('GET', path)).status).toBe(200);
 });
 
+// Each result uses a tenth of a turn's limit or more.
 test.each([
-  ['/counters?limit=1000', 'list'],
-  ['/counters?order=value&limit=1000', 'largest'],
-  ['/counters?order=balance&limit=1000', 'largest'],
-  ['/metrics?counters=k', 'list'],
+  ['/counters?limit=1000', 1000, 1, 'list'],
+  ['/counters?order=value&limit=1000', 1000, 1, 'largest'],
+  ['/counters?order=balance', 100, 1, 'largest'],
+  ['/metrics?counters=k', 1000, 1, 'list'],
+  ['/counters', 10, 100, 'list'],
+  ['/counters?order=value', 10, 100, 'largest'],
 ])(
-  'requests for %s that get large results together do not all build their responses at once',
-  async (path, method) => {
+  'requests for %s that get %i counters with %i totals each do not all build their responses at once',
+  async (path, counters, totals, method) => {
     let [inThisTurn, most] = [0, 0];
     const onRequest = (): void => {
       most = Math.max(most, ++inThisTurn);
       setImmediate(() => (inThisTurn = 0));
     };
     const { store, send } = await serveCallers('TCP', { onRequest });
-    await store.increment(Array.from({ length: 1000 }, (_, n) => ({ key: `k${n}`, amount: 1 })));
+    const nodes = new Map(Array.from({ length: totals }, (_, n) => [`other-${n}`, 1]));
+    await Promise.all(Array.from({ length: counters }, (_, n) => store.merge(`k${n}`, nodes)));
     const release = holdBack(store, method);
     const callers = [];
     for (let n = 0; n < 50; n++) callers.push(await send(requestText('GET', path)));
