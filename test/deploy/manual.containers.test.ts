@@ -80,8 +80,12 @@ async function start(deployment: typeof DOCKER) {
   /** Expects that a restore fails with a truncated copy of the backup, with a mistyped name, and without a name. */
   const makeMistakes = async (file: string) => {
     operator.write('damaged', operator.read(file).slice(0, -10));
-    for (const backup of ['damaged', 'mistyped', ''])
-      expect((await operator.attempt(deployment.restore, { backup })).status).not.toBe(0);
+    const errors = { damaged: /truncated|SyntaxError/, mistyped: /mistyped:/, '': /backup:/ };
+    for (const [backup, error] of Object.entries(errors)) {
+      const { status, stderr } = await operator.attempt(deployment.restore, { backup });
+      expect(status).not.toBe(0);
+      expect(stderr).toMatch(error);
+    }
   };
   for (const commands of deployment.install) await operator.follow(commands);
   await add(100);

@@ -61,7 +61,15 @@ export class Operator {
     if (!this.#hasPlugin)
       script = script.replaceAll('docker compose', 'docker-compose').replaceAll(' --wait', '');
     const ports = { PORT: `${port}`, PORT_1: `${port}`, PORT_2: `${port + 1}`, PORT_3: `${port + 2}` };
-    const env = { ...process.env, no_proxy: '*', ...ports, ...ETCD_IMAGES, ...variables };
+    // A command that names no project must not fall back to the developer's project.
+    const env = {
+      ...process.env,
+      no_proxy: '*',
+      COMPOSE_PROJECT_NAME: this.#prefix,
+      ...ports,
+      ...ETCD_IMAGES,
+      ...variables,
+    };
     return run('sh', ['-c', script], { cwd: this.directory, env });
   }
 
@@ -72,7 +80,7 @@ export class Operator {
     return stdout;
   }
 
-  /** Resolves with the ids of this operator's running containers, volumes or networks. */
+  /** Resolves with the ids of this operator's containers, volumes or networks. Stopped containers need `--all`. */
   async list(kind: 'container' | 'volume' | 'network', ...flags: string[]): Promise<string[]> {
     const ids = await docker(kind, 'ls', '--quiet', '--filter', `name=${this.#prefix}`, ...flags);
     return ids.match(/\S+/g) ?? [];
