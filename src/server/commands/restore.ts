@@ -28,9 +28,9 @@ is still running.
 If the server has a token, add -H "Authorization: Bearer TOKEN" to curl below.
 
 Try it:
-  curl -f http://localhost:8080/backup > counters.backup
-  g-counter-server restore restored < counters.backup
-  g-counter-server --data-dir restored --port 8081`;
+  (set -C; curl -f http://localhost:8080/backup > counters.backup) &&
+    g-counter-server restore restored < counters.backup &&
+    g-counter-server --data-dir restored --port 0 --disable-discovery`;
 
 /** The temporary name of the restored file until it has been verified and synced. */
 const INCOMPLETE = 'restoring.tmp';
