@@ -67,6 +67,7 @@ const foreignFlags = [
   '--all',
   '--auto-compaction-mode',
   '--auto-compaction-retention',
+  '--build',
   '--build-arg',
   '--bump-revision',
   '--cacert',
