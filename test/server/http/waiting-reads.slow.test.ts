@@ -45,7 +45,7 @@ test.each([
     for (let n = 0; n < 50; n++) callers.push(await send(requestText('GET', path)));
     release();
     for (const caller of callers) expect((await caller.response()).status).toBe(200);
-    // Ten results go on in a turn, and the turn that this test counts can overlap two of the server's turns.
+    // Each turn resumes ten results, and the turn that this test counts can overlap two of the server's turns.
     expect(most).toBeLessThanOrEqual(20);
   },
 );
