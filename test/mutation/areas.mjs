@@ -84,6 +84,7 @@ export const areas = [
       'retries',
       ...[
         'directory-check',
+        'rescue',
         'frame',
         'record',
         'lock',

@@ -1,22 +1,26 @@
 /** Replaces the data directory of a real server, and follows the manual's guide. */
 import { cpSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { delimiter, join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { shellWord } from '../../../src/common/runtime/quoting.ts';
 import { textOf } from '../../support/docs/documents.ts';
 import { blocksOf } from '../../support/docs/markdown.ts';
+import { installedEnv } from '../../support/docs/operator.ts';
 import { counterFrom } from '../../support/json.ts';
 import { Program, run, temporaryDirectory } from '../../support/process/program.ts';
 import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
+import { isListedRefusal } from './import/refusals.ts';
 
-const PATH = [resolve('bin'), process.env['PATH']].join(delimiter);
+const INSTALLED = installedEnv();
 // The guide's code blocks are indented, because they belong to a numbered list.
 const blocks = blocksOf(textOf('docs/server-reference.md').replaceAll(/^ +/gm, ''));
 const blockWith = (words: string) =>
   blocks.map(({ lines }) => lines.join('\n')).find((text) => text.includes(words)) ?? 'false';
 
 async function shell(cwd: string, command: string, env: NodeJS.ProcessEnv = {}) {
-  expect(await run('sh', ['-ec', command], { cwd, env: { PATH, ...env } })).toMatchObject({ status: 0 });
+  expect(await run('sh', ['-ec', command], { cwd, env: { ...INSTALLED, ...env } })).toMatchObject({
+    status: 0,
+  });
 }
 
 /** Puts `directory` in the place of a server's own, adds 20 to `n`, and resolves with the name of the rescued file. */
@@ -57,14 +61,34 @@ test('a server reports its replaced directory, and the next start changes nothin
   expect((await (await startServer({ dataDir: join(cwd, 'NEW-DIR') })).read('n')).value).toBe(20);
 });
 
-test('import refuses a data directory with rescued counts before it connects to etcd', async () => {
+test.each([
+  ['restore', 'a renamed copy of your backup'],
+  ['move', 'another volume'],
+])('after an unfinished %s, a server exits, changes nothing, and asks for %s', async (procedure, remedy) => {
+  const [dataDir, marker] = [temporaryDirectory(), `rescued-${procedure}.backup`];
+  writeFileSync(join(dataDir, marker), '');
+  const flags = ['--data-dir', dataDir, '--port', '0', '--disable-discovery'];
+  const { status, stderr } = await run('bin/g-counter-server', flags);
+  expect(status).toBe(1);
+  expect(stderr).toContain(`a ${procedure} into the data directory ${dataDir} has not finished`);
+  expect(stderr).toContain(`Leave ${marker} in place`);
+  expect(stderr).toContain(remedy);
+  expect(readdirSync(dataDir)).toEqual([marker]);
+});
+
+test.each([
+  ['rescued-x.backup', 'whose directory was replaced'],
+  ['rescued-restore.backup', 'has not finished'],
+  ['rescued-move.backup', 'has not finished'],
+])('import refuses a data directory with %s before it connects to etcd', async (name, reason) => {
   const from = await directoryWith1000();
-  writeFileSync(join(from, 'rescued-x.backup'), '');
+  writeFileSync(join(from, name), '');
   const store = `etcd://127.0.0.1:${(await startServer()).port}`;
   expect(await run('bin/g-counter-server', ['import', '--from', from, '--store', store])).toMatchObject({
     status: 1,
-    stderr: expect.stringContaining('whose directory was replaced'),
+    stderr: expect.stringContaining(reason),
   });
+  expect(isListedRefusal(reason)).toBe(true);
 });
 
 /** Returns the content of each file in a directory, by name. */
@@ -78,20 +102,13 @@ async function combine(cwd: string, dataDir: string, method: string) {
   await shell(cwd, blockWith('restore own').replace('/var/lib/g-counter', shellWord(dataDir)));
   const servers = blockWith('--port 0')
     .split('\n')
-    .map((line) => new Program('sh', ['-c', `exec ${line.replace(/&$/, '')}`], { cwd, env: { PATH } }));
+    .map((line) => new Program('sh', ['-c', `exec ${line.replace(/&$/, '')}`], { cwd, env: INSTALLED }));
   const [second, main] = await Promise.all(
     servers.map((server) => server.until(() => /"serving (http:[^"]+)"/.exec(server.stderr)?.[1])),
   );
   // If the copy had kept the replica id of its original, a merge would hide some of these increments.
   await fetch(`${main}/counter/incr/n?amount=300`, { method: 'POST' });
-  const prefix = temporaryDirectory();
-  cpSync('docs/merge-export.mjs', join(prefix, 'lib/node_modules/g-counter/docs/merge-export.mjs'));
-  await shell(cwd, blockWith(method), {
-    main,
-    second,
-    npm_config_prefix: prefix,
-    npm_config_update_notifier: 'false',
-  });
+  await shell(cwd, blockWith(method), { main, second });
   const { value } = counterFrom(await (await fetch(`${main}/counter/n`)).json());
   for (const server of servers) await server.kill('SIGTERM');
   return value;

@@ -6,7 +6,7 @@
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { delimiter, join, resolve } from 'node:path';
 import { ETCD_IMAGES, docker, hasComposePlugin } from '../process/containers.ts';
 import { run, temporaryDirectory } from '../process/program.ts';
 import { textOf } from './documents.ts';
@@ -20,6 +20,18 @@ export function commandsUnder(page: string, heading: string): [string, ...string
   const [first, ...others] = blocksOf(section.replaceAll(/^ +/gm, '')).map(({ lines }) => lines.join('\n'));
   if (first === undefined) throw new Error(`${page} has no commands under "${heading}"`);
   return [first, ...others];
+}
+
+/** Returns an environment in which the manual's commands find this checkout as the globally installed package. */
+export function installedEnv(): NodeJS.ProcessEnv {
+  const prefix = temporaryDirectory();
+  cpSync('docs/merge-export.mjs', join(prefix, 'lib/node_modules/g-counter/docs/merge-export.mjs'));
+  return {
+    PATH: [resolve('bin'), process.env['PATH']].join(delimiter),
+    TMPDIR: prefix,
+    npm_config_prefix: prefix,
+    npm_config_update_notifier: 'false',
+  };
 }
 
 /** Matches `counter` and `g-counter` at the start of a name in Docker, but not in the names of files or programs. */
