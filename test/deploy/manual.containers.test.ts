@@ -1,23 +1,29 @@
 /** Reads the procedures for Docker and Compose from the manual, and runs them, also with an operator's mistakes. */
 import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { Operator, commandsUnder } from '../support/docs/operator.ts';
+import { Operator, commandsUnder, installedEnv } from '../support/docs/operator.ts';
 import { eventually } from '../support/eventually.ts';
 import {
   Container,
+  docker,
   ensureBase,
   ensureEtcdImages,
   etcdObstacle,
   hasComposePlugin,
   obstacle,
 } from '../support/process/containers.ts';
+import { Program, run } from '../support/process/program.ts';
 import { freeBasePort } from '../support/process/servers.ts';
 
 const [CHECK] = commandsUnder('operations.md', 'Check a server');
 const [CHECK_TOKENS] = commandsUnder('operations.md', 'Replacing the main token');
 const [BACK_UP] = commandsUnder('backups.md', 'Take a backup');
+const [SERVE_BACKUP] = commandsUnder('backups.md', 'Check a backup');
+const [MERGE_BACKUP] = commandsUnder('backups.md', 'Merge a backup into a cluster');
 const [RESTORE_INTO, IN_DOCKER, IN_COMPOSE] = commandsUnder('backups.md', 'Restore under Docker or Compose');
 const [EXPORT, MERGE = 'false'] = commandsUnder('etcd.md', 'Back up and restore under Compose');
+const PACK = commandsUnder('backups.md', 'On the old machine').at(-1) ?? 'false';
+const UNPACK = commandsUnder('backups.md', 'On the new machine').at(-1) ?? 'false';
 
 const DOCKER = {
   name: 'Docker',
@@ -72,9 +78,9 @@ async function start(deployment: typeof DOCKER) {
       for (const url of urls)
         expect(await operator.follow(CHECK, { url, token: token() })).toContain(`"value":${value},`);
     });
-  /** Backs up the last server, which in a cluster does not have the default node id. Resolves with the file's name. */
-  const backUp = async () => {
-    await operator.follow(deployment.backUp, { url: urls.at(-1) ?? '', token: token() });
+  /** Resolves with the name of a backup. The default is the last server, which in a cluster lacks the default node id. */
+  const backUp = async (url = urls.at(-1) ?? '') => {
+    await operator.follow(deployment.backUp, { url, token: token() });
     return readdirSync(operator.directory).find((name) => name.startsWith('counters-')) ?? '';
   };
   /** Expects that a restore fails with a truncated copy of the backup, with a mistyped name, and without a name. */
@@ -87,10 +93,31 @@ async function start(deployment: typeof DOCKER) {
       expect(stderr).toMatch(error);
     }
   };
+  /** Follows the steps of a merge: serves the backup, starts the cluster, waits for its servers, and merges. */
+  const merge = async (backup: string) => {
+    const env = { ...installedEnv(), backup };
+    const server = new Program('sh', ['-c', SERVE_BACKUP], { cwd: operator.directory, env, isGroup: true });
+    const copy = await server.until(() => /"serving (http:[^"]+)"/.exec(server.stderr)?.[1]);
+    const variables = { copy, url: urls[0] ?? '', token: token() };
+    await operator.follow(deployment.install.at(-1) ?? 'false');
+    await eventually(async () => {
+      expect(await first.peers()).toHaveLength(urls.length - 1);
+      await operator.follow(CHECK, variables);
+    });
+    const exit = await run('sh', ['-c', MERGE_BACKUP], { env: { ...env, ...variables } });
+    await server.kill('SIGINT');
+    return exit;
+  };
   for (const commands of deployment.install) await operator.follow(commands);
   await add(100);
   await allHave(100);
-  return { operator, urls, token, first, add, allHave, backUp, makeMistakes };
+  return { operator, urls, token, first, add, allHave, backUp, makeMistakes, merge };
+}
+
+/** Starts the container, and waits until its log contains `message`. */
+async function expectRefusal(operator: Operator, message: string) {
+  await operator.follow('docker start counter');
+  await eventually(async () => expect(await operator.follow('docker logs counter 2>&1')).toContain(message));
 }
 
 const titleOf = ({ name, missing }: typeof DOCKER) =>
@@ -160,19 +187,79 @@ describe.skipIf(DOCKER.missing !== undefined)(
       await allHave(107);
     });
 
+    test('a merge of a backup keeps the increments that a server counted while its peers were down', async () => {
+      const { operator, urls, add, allHave, backUp, merge } = await start(COMPOSE);
+      const backup = await backUp(urls[0]);
+      await operator.follow(
+        'docker compose --project-name g-counter --file deploy/compose.yaml stop node-2 node-3',
+      );
+      await add(50);
+      expect(await merge(backup)).toMatchObject({ status: 0 });
+      await allHave(150);
+    });
+
+    test('a merge of a backup brings lost counts back, and is safe to repeat', async () => {
+      const { operator, add, allHave, backUp, merge } = await start(COMPOSE);
+      const backup = await backUp();
+      await operator.loseMachine();
+      expect(await merge(backup)).toMatchObject({ status: 0 });
+      await add(7);
+      expect(await merge(backup)).toMatchObject({ status: 0 });
+      await allHave(107);
+    });
+
+    test('after an interrupted restore, the step in the log gives the counts of the backup', async () => {
+      const { operator, add, allHave, backUp } = await start(DOCKER);
+      const backup = await backUp();
+      await add(50);
+      await operator.attempt(DOCKER.restore.replace('mv rescued-restore', 'exit 1; $&'), { backup });
+      await expectRefusal(operator, 'a renamed copy of your backup');
+      await operator.follow(`cp ${backup} renamed\n${DOCKER.restore}`, { backup: 'renamed' });
+      await allHave(100);
+    });
+
+    test('after an interrupted move, the step in the log gives the counts of the archive', async () => {
+      const { operator, allHave } = await start(DOCKER);
+      const [create] = DOCKER.install;
+      await operator.follow(PACK);
+      await operator.loseMachine();
+      await operator.follow(create);
+      await operator.attempt(UNPACK.replace('rm rescued-move', 'exit 1; $&'));
+      await expectRefusal(operator, 'another volume');
+      await operator.follow('docker rm --force counter');
+      await operator.follow(create.replace('counter:/data', 'counter-2:/data'));
+      await operator.follow(UNPACK);
+      await allHave(100);
+    });
+
+    // These tests only inspect the policy, because they must not restart the developer's Docker.
+    test.each([
+      ['an upgrade', DOCKER.apply],
+      ['a move', PACK],
+    ])(
+      'after %s, an old container that had --restart always cannot return at a reboot',
+      async (_, commands) => {
+        const { operator } = await start(DOCKER);
+        await operator.follow('docker update --restart always counter');
+        const [old = ''] = await operator.list('container');
+        await operator.follow(commands);
+        const format = '{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}';
+        expect(await docker('inspect', '--format', format, old)).toBe('exited no');
+      },
+    );
+
     test('a move is exact, and refuses a truncated archive and a second run', async () => {
       const { operator, add, allHave } = await start(DOCKER);
-      const unpack = commandsUnder('backups.md', 'On the new machine').at(-1) ?? 'false';
-      await operator.follow(commandsUnder('backups.md', 'On the old machine').at(-1) ?? 'false');
+      await operator.follow(PACK);
       await operator.loseMachine();
       await operator.follow(
         `${DOCKER.install[0]}\nmv saved.tgz whole.tgz; head -c 200 whole.tgz > saved.tgz`,
       );
-      expect((await operator.attempt(unpack)).status).not.toBe(0);
+      expect((await operator.attempt(UNPACK)).status).not.toBe(0);
       expect(await operator.list('container')).toEqual([]);
-      await operator.follow(`mv whole.tgz saved.tgz\n${unpack}`);
+      await operator.follow(`mv whole.tgz saved.tgz\n${UNPACK}`);
       await add(7);
-      expect((await operator.attempt(unpack)).status).not.toBe(0);
+      expect((await operator.attempt(UNPACK)).status).not.toBe(0);
       await allHave(107);
     });
 
