@@ -66,8 +66,8 @@ export class Connections {
     for (const socket of this.#handshakes.values()) socket.destroy();
     for (const [socket, { response }] of this.#intakes) {
       const close = (): void => void socket.end(() => socket.destroy());
+      // A response that has not begun needs neither branch, because a stopping server gives it `Connection: close`.
       if (response === undefined) close();
-      // A response that has not begun yet closes its connection with a header.
       else if (response.headersSent) response.once('close', close);
     }
   }
