@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * twenty-one are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.15.
+ * twenty-two are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.16.
  */
 export const ORACLES = [
   'ee53c80',
@@ -48,6 +48,7 @@ export const ORACLES = [
   'b2dac47e',
   'a6153c7b',
   '5b2c7d0e',
+  'e32171b3',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
