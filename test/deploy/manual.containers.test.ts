@@ -216,6 +216,10 @@ describe.skipIf(DOCKER.missing !== undefined)(
       await expectRefusal(operator, 'a renamed copy of your backup');
       await operator.follow(`cp ${backup} renamed\n${DOCKER.restore}`, { backup: 'renamed' });
       await allHave(100);
+      const kept = await operator.follow(
+        `docker exec counter head /data/restore-${backup}/old/counters.json`,
+      );
+      expect(JSON.parse(kept)).toEqual({ likes: { 'node-1': 150 } });
     });
 
     test('after an interrupted move, the step in the log gives the counts of the archive', async () => {

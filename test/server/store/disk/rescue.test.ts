@@ -23,6 +23,6 @@ test.each([
   },
 );
 
-test('a directory with the folder of a finished restore is accepted', async () => {
-  await expect(check(['counters-000001.log', 'restore-rescued-a.backup'])).resolves.toBeUndefined();
+test('a name that only contains the name of a rescued file does not block a directory', async () => {
+  await expect(check(['restore-rescued-a.backup', 'rescued-a.backup.sha256'])).resolves.toBeUndefined();
 });
