@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { Operator, commandsUnder, installedEnv } from '../support/docs/operator.ts';
-import { eventually } from '../support/eventually.ts';
+import { eventually, until } from '../support/eventually.ts';
 import {
   Container,
   docker,
@@ -135,8 +135,15 @@ for (const deployment of [DOCKER, COMPOSE, ON_ETCD]) {
           operator.read(deployment.tokenFile).replace(old, 'n'.repeat(64)),
         );
         await operator.follow(deployment.apply);
-        for (const url of urls)
-          expect(await operator.follow(CHECK_TOKENS, { url, old, token: token() })).toBe('401\n200\n');
+        for (const url of urls) {
+          // At the 503 of a starting server, curl 7.88 exits without a number, because it cannot truncate /dev/null for
+          // a retry. As the manual says, only a missing number is a reason to repeat the check.
+          const statuses = await until(async () => {
+            const { stdout } = await operator.attempt(CHECK_TOKENS, { url, old, token: token() });
+            return !['', '401\n', '200\n'].includes(stdout) && stdout;
+          });
+          expect(statuses).toBe('401\n200\n');
+        }
         await allHave(100);
       });
 
