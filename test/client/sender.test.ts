@@ -272,6 +272,36 @@ describe('an increment with the option once', () => {
     for (let n = 0; n < 2; n++) expect(await clock.run(sender.increment('a', 1, { once: 'ann' }))).toBe(1);
   });
 
+  const circular: Record<string, unknown> = {};
+  circular['self'] = circular;
+
+  test.each<[string, unknown]>([
+    ['a BigInt', 17n],
+    ['a circular object', circular],
+    ['an object whose toJSON throws', { toJSON: () => JSON.parse('') }],
+    ['an object whose toJSON returns nothing', { toJSON: () => {} }],
+    ['a function', () => 'ann'],
+    ['a symbol', Symbol('ann')],
+    ['a number', 17],
+    ['null', null],
+  ])('rejects only its own call, with invalid_body, if once is %s', async (_, once) => {
+    const { clock, pool, sender, server, outcome } = begin();
+    const options = [{ once: 'ann' }, { once }, { once, idempotencyKey: 'order-17' }, { once: 'bob' }, {}];
+    const calls = options.map((each, n) => outcome(sender.increment(`k${n}`, 1, Object(each))));
+    expect(await clock.run(Promise.all(calls))).toEqual([1, 'invalid_body', 'invalid_body', 1, 1]);
+    pool.closing.abort();
+    await clock.run(sender.flush());
+    expect(server.asked.flatMap(({ keys }) => keys)).toEqual(['k0', 'k3', 'k4']);
+  });
+
+  test('takes an id object for the visitor whom its toJSON names', async () => {
+    const { clock, sender } = begin();
+    const like = (once: unknown) => clock.run(sender.increment('a', 1, Object({ once })));
+    expect(await like({ toJSON: () => 'ann' })).toBe(1);
+    expect(await like('ann')).toBe(1);
+    expect(await like({ toJSON: () => 'bob' })).toBe(2);
+  });
+
   test('counts the first amount if a second call for the visitor has another one', async () => {
     const { clock, sender } = begin();
     const calls = [5, 1].map((amount) => sender.increment('a', amount, { once: 'ann' }));
