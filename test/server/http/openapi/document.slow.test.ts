@@ -23,6 +23,16 @@ test('every operation has a unique operationId', () => {
   expect(new Set(ids).size).toBe(ids.length);
 });
 
+test('the schema of a balance has bounds and no format, so that generators choose a type that holds every balance', () => {
+  const { Counter } = objectFrom(objectFrom(apiDocument['components'])['schemas']);
+  expect(objectFrom(objectFrom(Counter)['properties'])['balance']).toEqual({
+    type: 'integer',
+    minimum: -Number.MAX_SAFE_INTEGER,
+    maximum: Number.MAX_SAFE_INTEGER,
+    description: expect.any(String),
+  });
+});
+
 /** Returns every example in a part of the document, with its path and its schema. */
 function examplesIn(json: unknown, path = ''): [path: string, schema: unknown, example: unknown][] {
   if (typeof json !== 'object' || json === null) return [];
