@@ -1,0 +1,49 @@
+/** Pastes the manual's commands into a shell in a temporary directory, against servers that need a token even to read. */
+import { symlinkSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { counterFrom, listFrom, objectFrom } from '../json.ts';
+import { type Exit, run, temporaryDirectory } from '../process/program.ts';
+import { jsonOf, type ServerProcess, startServer } from '../process/server-process.ts';
+import { installedEnv } from './operator.ts';
+
+const token = '0123456789abcdef'.repeat(4);
+export const WITH_TOKEN = { authorization: `Bearer ${token}` };
+
+export const startPrivate = (...args: string[]): Promise<ServerProcess> =>
+  startServer({ args: ['--private', ...args], env: { TOKEN: token } });
+
+export const urlOf = ({ port }: ServerProcess): string => `http://127.0.0.1:${port}`;
+
+export async function add(server: ServerProcess, amounts: Readonly<Record<string, number>>): Promise<void> {
+  for (const [key, amount] of Object.entries(amounts)) await server.increment(key, amount, WITH_TOKEN);
+}
+
+/** Resolves with the values of all counters, by key. */
+export async function valuesAt(server: ServerProcess): Promise<Record<string, number>> {
+  const { counters } = objectFrom(jsonOf(await server.get('/counters', WITH_TOKEN)));
+  return Object.fromEntries(
+    listFrom(counters)
+      .map(counterFrom)
+      .map(({ key, value }) => [key, value]),
+  );
+}
+
+export class Terminal {
+  readonly directory = temporaryDirectory();
+  readonly #env = installedEnv();
+
+  constructor() {
+    symlinkSync(resolve('bin'), join(this.directory, 'bin'));
+  }
+
+  /** Runs commands with `url` and `token` set for this server, which also takes the place of localhost:8080. */
+  paste(
+    server: ServerProcess,
+    commands: string,
+    variables: Readonly<Record<string, string>> = {},
+  ): Promise<Exit> {
+    const url = urlOf(server);
+    const env = { ...this.#env, url, token, ...variables };
+    return run('sh', ['-c', commands.replaceAll('http://localhost:8080', url)], { cwd: this.directory, env });
+  }
+}
