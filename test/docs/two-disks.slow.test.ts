@@ -1,0 +1,53 @@
+/** Runs the steps of docs/backups.md for two disks that have counted under the same node id, against real servers. */
+import { cpSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { commandsUnder } from '../support/docs/operator.ts';
+import { add, startPrivate, Terminal, urlOf, valuesAt, WITH_TOKEN } from '../support/docs/terminal.ts';
+import { eventually } from '../support/eventually.ts';
+import { temporaryDirectory } from '../support/process/program.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
+
+const SUMS = { smaller: 130, larger: 90, same: 80, first: 7, 'second/a,b': 9, visits: 500 };
+
+/** Starts two standalone servers with one node id. The names of the counters describe the second server's totals. */
+async function startBoth(): Promise<[ServerProcess, ServerProcess]> {
+  const first = await startPrivate('--node-id', 'twin');
+  await add(first, { smaller: 100, larger: 20, same: 40, first: 7 });
+  const second = await startPrivate('--node-id', 'twin');
+  await add(second, { smaller: 30, larger: 70, same: 40, 'second/a,b': 9 });
+  await second.post('/counter/merge/visits', { nodes: { 'old-counter': 500 } }, WITH_TOKEN);
+  return [first, second];
+}
+
+const register = (server: ServerProcess, { port }: ServerProcess) =>
+  server.post('/register', { id: `127.0.0.1:${port}` }, WITH_TOKEN);
+
+/** Serves a copy of the stopped server `unused`, and adds its counts to `used` twice, which must be harmless. */
+async function followSteps(used: ServerProcess, unused: ServerProcess, met: string): Promise<void> {
+  const [, commands = ''] = commandsUnder('backups.md', 'Two disks with the same node id');
+  const dataDir = temporaryDirectory();
+  cpSync(unused.dataDir, dataDir, { recursive: true, filter: (path) => !path.endsWith('cluster.json') });
+  const variables = { copy: urlOf(await startServer({ dataDir })), name: 'second-disk', met };
+  for (let n = 0; n < 2; n++)
+    expect(await new Terminal().paste(used, commands, variables)).toMatchObject({ status: 0 });
+}
+
+test('the steps add up all counts of two disks whose servers have never had a peer', async () => {
+  const [first, second] = await startBoth();
+  await second.kill('SIGTERM');
+  await followSteps(first, second, 'no');
+  expect(await valuesAt(first)).toEqual(SUMS);
+});
+
+test('the steps count nothing twice that has passed through a third server, and keep an equal total once', async () => {
+  const [first, second] = await startBoth();
+  const third = await startPrivate('--node-id', 'third');
+  await register(second, third);
+  await eventually(async () => expect(await valuesAt(third)).toMatchObject({ larger: 70 }));
+  await add(second, { smaller: 5 });
+  await second.kill('SIGTERM');
+  await register(first, third);
+  await eventually(async () => expect(await valuesAt(first)).toMatchObject({ smaller: 105, larger: 90 }));
+  await followSteps(first, second, 'yes');
+  expect(await valuesAt(first)).toEqual({ ...SUMS, smaller: 135, same: 40 });
+});
