@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * twenty-two are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.16.
+ * twenty-three are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.17.
  */
 export const ORACLES = [
   'ee53c80',
@@ -49,6 +49,7 @@ export const ORACLES = [
   'a6153c7b',
   '5b2c7d0e',
   'e32171b3',
+  '12c20ab9',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
