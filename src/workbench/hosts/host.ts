@@ -75,6 +75,9 @@ export interface Exit {
 /** Starts the node `nodeId`. It is called again with the same id when a killed node restarts. */
 export type StartHost = (nodeId: string, events: HostEvents) => Host;
 
+/** How long Maelstrom waits for a node to answer `init`. */
+export const INIT_TIMEOUT_MS = 10_000;
+
 /**
  * How long Maelstrom lets a cluster settle before the final reads. A timer that is longer than this fires too late to
  * affect those reads.

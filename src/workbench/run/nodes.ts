@@ -11,12 +11,11 @@ import type { Random } from '../../common/runtime/random.ts';
 import type { NodeControl } from '../../common/sim/faults/fault.ts';
 import { isClient, type Network } from '../../common/sim/network.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
-import type { Exit, Host, StartHost } from '../hosts/host.ts';
+import { type Exit, type Host, INIT_TIMEOUT_MS, type StartHost } from '../hosts/host.ts';
 import { toJson } from '../hosts/node-lines.ts';
 import { CLIENT_TIMEOUT_MS } from './client.ts';
 import type { ExitStop, Output, ProtocolProblem, Stop } from './trace.ts';
 
-const INIT_TIMEOUT_MS = 10_000;
 const INIT_ID = 1;
 /**
  * The longest time for which the client that sent `init` stays on the network after the reply. A second reply to `init`
