@@ -1,6 +1,6 @@
 /**
- * Tests how long lockstep waits for a process that has written nothing. The run and lockstep are real, but the processes
- * and the machine's clock are simulated, so the results do not depend on how busy the machine is.
+ * Tests how long lockstep waits for a process that has written nothing. The run and lockstep are real, but the
+ * processes and the machine's clock are simulated, so the results do not depend on how busy the machine is.
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { machineMs } from '../../../src/common/runtime/system.ts';
@@ -72,7 +72,7 @@ async function start(program: Program) {
 
 describe('in lockstep', () => {
   test.each([10, 500, 2000])(
-    'a silent program with a timer of %i ms fails after about 10 s to start and 10 s of its timers',
+    'a program that writes nothing and has a timer of %i ms fails at init within 25 s of real time',
     async (intervalMs) => {
       const { trace, elapsedMs } = await start({ intervalMs });
       expect(trace.stopped?.text).toBe('n0 did not answer init within 10 s');
@@ -86,12 +86,14 @@ describe('in lockstep', () => {
     [9900, 0],
     [9900, 60_000],
   ])(
-    'a program that polls for %i ms, after %i ms in the start queue, answers init before its second timer in virtual time',
+    'a program that polls for %i ms before it answers init, after %i ms in the start queue, counts as starting for all that time',
     async (startMs, queuedMs) => {
       const intervalMs = 100;
       const { trace } = await start({ startMs, queuedMs, intervalMs });
       const replies = deliveriesIn(trace.events).filter(({ message }) => message.body['type'] === 'init_ok');
       expect(trace.hasStarted).toBe(true);
+      // Virtual time stands still while a process counts as starting, so at most one of its timers comes due before it
+      // replies.
       expect(replies.map(({ sentMs }) => sentMs <= intervalMs)).toEqual([true, true, true]);
     },
   );
