@@ -92,8 +92,8 @@ describe('in lockstep', () => {
       const { trace } = await start({ startMs, queuedMs, intervalMs });
       const replies = deliveriesIn(trace.events).filter(({ message }) => message.body['type'] === 'init_ok');
       expect(trace.hasStarted).toBe(true);
-      // Virtual time stands still while a process counts as starting, so at most one of its timers comes due before it
-      // replies.
+      // Virtual time stands still during a turn, and the first turn of a silent process lasts up to `START_MS`. A process
+      // that needs longer replies in its second turn, which its first timer starts at the virtual time `intervalMs`.
       expect(replies.map(({ sentMs }) => sentMs <= intervalMs)).toEqual([true, true, true]);
     },
   );
