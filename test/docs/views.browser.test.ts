@@ -1,5 +1,7 @@
 /** Tests docs/views.js in Chromium, with a counter server on another origin. Each navigation must count once. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { policyOfRecipe } from '../support/docs/recipes.ts';
@@ -11,6 +13,7 @@ import {
   openUnattended,
   servePages,
 } from '../support/http/chromium.ts';
+import { temporaryDirectory } from '../support/process/program.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 
 const SCRIPT = '<script src="/views.js"></script>';
@@ -84,6 +87,7 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
   let server: ServerProcess;
   let browser: Browser;
   let site: string;
+  let script: string;
 
   beforeAll(async () => {
     server = await startServer({ args: ['--count-views', 'views/'] });
@@ -92,8 +96,9 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
     const scenarioPages = BROWSERS.flatMap(([, setUp], b) =>
       SCENARIOS.map((_, s) => [`${folderOf(b, s)}/start`, `${setUp}${HELPERS}${SCRIPT}<body>${BADGE}`]),
     );
+    script = readFileSync('docs/views.js', 'utf8').replace('https://count.example.org', url);
     site = await servePages({
-      '/views.js': readFileSync('docs/views.js', 'utf8').replace('https://count.example.org', url),
+      '/views.js': script,
       ...Object.fromEntries(scenarioPages),
       // Some routers store the scroll position with replaceState when the page is left.
       '/cached': `${SCRIPT}<a href="/next">next</a><script>
@@ -101,6 +106,7 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
         addEventListener('pageshow', ({ persisted }) => (document.title = persisted ? 'restored' : 'loaded'));
       </script>`,
       '/next': SCRIPT,
+      '/after-file': SCRIPT,
       '/names': `<script>const path = 1, badge = 2, decoded = 3; let before; before = Object.getOwnPropertyNames(globalThis)</script>
         ${SCRIPT}<script>const SERVER = 4, views = 5, count = 6;
         document.title = JSON.stringify(Object.getOwnPropertyNames(globalThis).filter((name) => !before.includes(name)))</script>`,
@@ -135,7 +141,7 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
     page.on('request', (request) => {
       if (request.url().includes('.svg')) requests.push(request.url());
     });
-    await page.goto(site + path);
+    await page.goto(new URL(path, site).href);
     return { page, errors, requests };
   }
 
@@ -178,6 +184,19 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
     await eventually(async () => expect(await viewsOf('/opened')).toBe(1));
     await chromium.kill('SIGTERM');
     expect([await viewsOf('/opened'), await viewsOf('/unopened')]).toEqual([1, 0]);
+  });
+
+  test('counts nothing for a page that is opened from a file, whose path can name the visitor', async () => {
+    const file = join(temporaryDirectory(), 'Tea.html');
+    writeFileSync(file, `<script>${script}</script>${BADGE}`);
+    const { page, errors, requests } = await visit(pathToFileURL(file).href);
+    await page.evaluate(`history.pushState(null, '', '?page=2')`);
+    expect(await page.evaluate(`typeof customElements.get('g-counter-views')`)).toBe('function');
+    // A request for the file's view would be sent before the request for this view.
+    await page.goto(`${site}/after-file`);
+    await eventually(async () => expect(await viewsOf('/after-file')).toBe(1));
+    expect([requests, errors]).toEqual([[expect.stringContaining('after-file')], []]);
+    await page.close();
   });
 
   test("adds no global variables, and does not clash with the site's own", async () => {
