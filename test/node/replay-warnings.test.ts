@@ -106,6 +106,38 @@ describe('a request without a msg_id', () => {
   });
 });
 
+describe('a request with an in_reply_to', () => {
+  const withReplyId = (id: unknown, from: number): string =>
+    messages
+      .map((message, index) =>
+        JSON.stringify(index < from ? message : { ...message, body: { ...message.body, in_reply_to: id } }),
+      )
+      .join('\n');
+
+  test.each([
+    ['init', 0, 0, []],
+    ['add', 0, 1, [initOk]],
+    ['read', 7, 2, [initOk, addOk(2)]],
+  ])(
+    'is ignored, and only the first one gets a warning: %s with the id %i',
+    async (type, id, from, replies) => {
+      expect(await replay(withReplyId(id, from))).toEqual({
+        replies,
+        warnings: [
+          expect.stringMatching(`line ${from + 1}: this ${type} has an in_reply_to.*remove that field`),
+        ],
+      });
+    },
+  );
+
+  test.each([null, '0'])('is answered without a warning if that field is %j', async (id) => {
+    expect(await replay(withReplyId(id, 0))).toEqual({
+      replies: [initOk, addOk(2), readOk(3, 5)],
+      warnings: [],
+    });
+  });
+});
+
 test('pretty-printed messages get one warning each, at their first line', async () => {
   const pretty = messages.map((message) => JSON.stringify(message, undefined, 2)).join('\n');
   const firstLines = pretty.split('\n').flatMap((line, index) => (line === '{' ? [index + 1] : []));
