@@ -81,7 +81,9 @@ export async function withSmallestRun(
     if (counterexample === undefined) return { ...results, smallest: null };
     // A small run ends at the client's timeout, so it cannot tell a late reply from none. The whole run can.
     const tooLate = results.diagnoses.find(({ id }) => id === 'answers-late');
-    const cause = (counterexample.cause?.id === 'never-answers' && tooLate) || counterexample.cause;
+    const isSilent =
+      counterexample.cause?.id === 'never-answers' && counterexample.operation?.failure?.kind === 'timeout';
+    const cause = (isSilent && tooLate) || counterexample.cause;
     const known = results.diagnoses.filter(({ id }) => id !== cause?.id);
     return {
       ...results,
