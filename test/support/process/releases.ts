@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * twenty-four are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.18.
+ * twenty-five are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.19.
  */
 export const ORACLES = [
   'ee53c80',
@@ -51,6 +51,7 @@ export const ORACLES = [
   'e32171b3',
   '12c20ab9',
   '486de8c4',
+  '157cf257',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
