@@ -2,8 +2,9 @@
  * Recognizes a node whose own timeout expired although the store had replied. Usually the node waits for the reply on
  * the thread that reads stdin.
  *
- * The first reply that such a node misses is often error 20, because the store starts empty. The node then looks like
- * one that mishandles a missing key, and only its delay or its stderr shows the difference.
+ * The first reply that such a node misses is often error 20, because the store starts empty. Unlike a node that
+ * fails because of that error, it first waits, or it reports a timeout. A node that reads error replies but drops them
+ * behaves in the same way, so the remedy names both mistakes.
  */
 import { errorCodes } from '../../common/error-codes.ts';
 import type { Body } from '../../common/message.ts';
@@ -16,13 +17,18 @@ import type { Event, Operation, Trace } from '../run/trace.ts';
 import { duration, shown } from '../run/words.ts';
 import { because, type Finding } from './causes.ts';
 import { MISSED_REPLY_REMEDY } from './remedies.ts';
-import { quoted } from './stderr.ts';
 
-/** The shortest wait that is taken for a timeout. It includes timeouts of 100 ms, which begin before the reply arrives. */
+/**
+ * The shortest wait that counts as a timeout. It is below the common timeout of 100 ms, because we measure from the
+ * arrival of the reply, whereas the node's timer starts when it sends the request.
+ */
 const MIN_WAIT_MS = 80;
 
 /** Matches the errors of an expired timeout, including those of Go's contexts and Python's queues. */
 const TIMEOUT_ERROR = /time[d ]*out|deadline exceeded|queue\.Empty/i;
+
+/** Matches the errors of Python and JavaScript that quote an identifier, which may well be `timeout`. */
+const CODING_ERROR = /(?:Name|Attribute|Reference|Type)Error/;
 
 /** Finds a node that missed a store's reply, and therefore exited or did not complete the operation `failed`. */
 export function missedReply(trace: Trace, failed: Operation | undefined): Finding | undefined {
@@ -45,9 +51,10 @@ export function missedReply(trace: Trace, failed: Operation | undefined): Findin
 }
 
 /**
- * Returns the node's request to a store, if that is all that the node sent to other servers between the events `from`
- * and `to`, and the reply has reached the node. Several messages prove nothing, because a node can also pause between
- * retries and then give up, or wait for another node. A pause after a rejected cas is a normal backoff too.
+ * Returns the request that the node sent to a store between the events `from` and `to`, with the reply that reached it.
+ *
+ * Returns undefined if the node sent more than one message to stores and nodes, because it may then have paused between
+ * retries, or waited for another node. Also returns undefined for a rejected cas, after which a pause is a normal backoff.
  */
 function onlyExchange(
   events: readonly Event[],
@@ -66,15 +73,17 @@ function onlyExchange(
 }
 
 /** Whether the node's error has the code of the store's error or quotes its text, so that the node has read the reply. */
-function passesOn(error: Body, { type, code, text }: Body): boolean {
-  if (type !== 'error') return false;
-  return error['code'] === code || (typeof text === 'string' && toJson(error).includes(text));
-}
+const passesOn = (error: Body, reply: Body): boolean =>
+  (reply['type'] === 'error' && error['code'] === reply['code']) || quotes(toJson(error), reply);
+
+const quotes = (error: string, { text }: Body): boolean => typeof text === 'string' && error.includes(text);
 
 /** The trace does not record when a node exited or wrote to stderr, so the error itself has to name a timeout. */
 function fromStderr(exchange: Exchange | undefined, error: string | undefined): Finding | undefined {
-  if (exchange === undefined || error === undefined || !TIMEOUT_ERROR.test(error)) return undefined;
-  return finding(exchange, `failed with ${quoted(error)}`);
+  if (exchange === undefined || error === undefined) return undefined;
+  const isTimeout = TIMEOUT_ERROR.test(error) && !CODING_ERROR.test(error);
+  const hasReadReply = exchange.replies.some(({ body }) => quotes(error, body));
+  return isTimeout && !hasReadReply ? finding(exchange, 'reported a timeout on stderr') : undefined;
 }
 
 function finding({ request: { src, dest, body, exact } }: Exchange, reaction: string): Finding {

@@ -51,6 +51,10 @@ describe('a node that times out although the store has replied is told to keep r
     });
   });
 
+  test('and to check its handling of error replies, because a node that drops them behaves in the same way', async () => {
+    expect((await causeOf(waiting(1000, () => TIMED_OUT)))?.remedy).toContain('including errors such as 20');
+  });
+
   test('if the reply that it missed was a success', async () => {
     const write = { type: 'write', key: 'total', value: 1 };
     expect(await causeOf(waiting(1000, () => TIMED_OUT, write))).toMatchObject(KEEP_READING);
@@ -61,7 +65,7 @@ describe('a node that times out although the store has replied is told to keep r
     async (error) => {
       expect(await causeOf(waiting(1000, crashing(error)))).toMatchObject({
         ...KEEP_READING,
-        evidence: expect.stringContaining(error),
+        evidence: expect.stringContaining('reported a timeout on stderr'),
       });
     },
   );
@@ -106,6 +110,14 @@ describe('a node that has read error 20 gets the cause missing-key', () => {
     ['reports a timeout at once', waiting(0, () => TIMED_OUT)],
     ['retries the read with pauses, and then gives up', retrying],
     ['exits with an error that is not a timeout', waiting(1000, crashing('no value in the reply'))],
+    [
+      'exits with an error that quotes the reply and mentions a timeout',
+      waiting(0, crashing('failed or timed out: key does not exist')),
+    ],
+    [
+      'exits with an error about a variable named timeout',
+      waiting(0, crashing('ReferenceError: timeout is not defined')),
+    ],
   ])('if it %s', async (_, node) => {
     expect((await causeOf(node))?.id).toBe('missing-key');
   });
