@@ -2,9 +2,10 @@
  * Recognizes a node whose own timeout expired although the store had replied. Usually the node waits for the reply on
  * the thread that reads stdin.
  *
- * The first reply that such a node misses is often error 20, because the store starts empty. Unlike a node that
- * fails because of that error, it first waits, or it reports a timeout. A node that reads error replies but drops them
- * behaves in the same way, so the remedy names both mistakes.
+ * The first reply that such a node misses is often error 20, because the store starts empty. We assume that the node
+ * missed the reply if it waits before it sends its client an error, or if it reports a timeout on stderr. A node that has
+ * read error 20 usually fails at once. A node that reads error replies but drops them also times out, so the remedy
+ * names both mistakes.
  */
 import { errorCodes } from '../../common/error-codes.ts';
 import type { Body } from '../../common/message.ts';
@@ -27,8 +28,11 @@ const MIN_WAIT_MS = 80;
 /** Matches the errors of an expired timeout, including those of Go's contexts and Python's queues. */
 const TIMEOUT_ERROR = /time[d ]*out|deadline exceeded|queue\.Empty/i;
 
-/** Matches the errors of Python and JavaScript that quote an identifier, which may well be `timeout`. */
-const CODING_ERROR = /(?:Name|Attribute|Reference|Type)Error/;
+/**
+ * Matches programming errors, whose messages can contain an identifier such as `timeout`. Such a message does not show
+ * that a timeout expired.
+ */
+const CODING_ERROR = /(?:Name|UnboundLocal|NoMethod|Attribute|Reference|Type)Error/;
 
 /** Finds a node that missed a store's reply, and therefore exited or did not complete the operation `failed`. */
 export function missedReply(trace: Trace, failed: Operation | undefined): Finding | undefined {
@@ -46,7 +50,7 @@ export function missedReply(trace: Trace, failed: Operation | undefined): Findin
   const reply = exchange?.replies[0];
   if (failure.kind !== 'error' || exchange === undefined || reply?.receivedMs === undefined) return undefined;
   const waitedMs = completed.timeMs - reply.receivedMs;
-  if (waitedMs < MIN_WAIT_MS || passesOn(failure.reply, reply.body)) return undefined;
+  if (waitedMs < MIN_WAIT_MS || quotes(toJson(failure.reply), reply.body)) return undefined;
   return finding(exchange, `waited another ${duration(waitedMs)} and then sent its client an error`);
 }
 
@@ -72,11 +76,14 @@ function onlyExchange(
   return reply.body['code'] === errorCodes['precondition-failed'].code ? undefined : exchange;
 }
 
-/** Whether the node's error has the code of the store's error or quotes its text, so that the node has read the reply. */
-const passesOn = (error: Body, reply: Body): boolean =>
-  (reply['type'] === 'error' && error['code'] === reply['code']) || quotes(toJson(error), reply);
-
-const quotes = (error: string, { text }: Body): boolean => typeof text === 'string' && error.includes(text);
+/**
+ * Whether `error` contains the text of the store's error, or its code, as in `code 20` or `"code":20`. The node has then
+ * read the reply.
+ */
+function quotes(error: string, { type, code, text }: Body): boolean {
+  if (type !== 'error') return false;
+  return error.includes(String(text)) || new RegExp(`(?:code|error)\\W*${Number(code)}\\b`, 'i').test(error);
+}
 
 /** The trace does not record when a node exited or wrote to stderr, so the error itself has to name a timeout. */
 function fromStderr(exchange: Exchange | undefined, error: string | undefined): Finding | undefined {

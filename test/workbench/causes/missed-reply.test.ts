@@ -111,6 +111,10 @@ describe('a node that has read error 20 gets the cause missing-key', () => {
     ['retries the read with pauses, and then gives up', retrying],
     ['exits with an error that is not a timeout', waiting(1000, crashing('no value in the reply'))],
     [
+      'exits with an error that quotes the code and mentions a timeout',
+      waiting(0, crashing('failed or timed out: code 20')),
+    ],
+    [
       'exits with an error that quotes the reply and mentions a timeout',
       waiting(0, crashing('failed or timed out: key does not exist')),
     ],
