@@ -12,6 +12,7 @@ import { hosted, type Node, wholeRun } from '../challenges/nodes.ts';
 
 const READ = { type: 'read', key: 'total' };
 const TIMED_OUT = { type: 'error', code: 0, text: 'no reply' };
+const OWN_ERROR = { type: 'error', code: 13, text: 'java.lang.NullPointerException' };
 const KEEP_READING = { id: 'never-answers', remedy: expect.stringMatching(/^Keep reading stdin/) };
 
 /** A node that sends `request` to the store, waits for `ms`, and then ends its client's request with `react`. */
@@ -35,12 +36,13 @@ const logging =
     return { ...hosting, startHost: (...ids) => ({ ...hosting.startHost(...ids), lastError: () => error }) };
   };
 
-async function causeOn(hostsOn: HostsOn): Promise<Diagnosed['cause']> {
+function failureOn(hostsOn: HostsOn): Promise<Diagnosed> {
   const plan = challengeNamed('4')?.afterStart;
   assert(plan !== undefined);
-  return (await foundOn('4', plan, hostsOn)).cause;
+  return foundOn('4', plan, hostsOn);
 }
 
+const causeOn = async (hostsOn: HostsOn) => (await failureOn(hostsOn)).cause;
 const causeOf = (node: Node) => causeOn(hosted(node));
 
 describe('a node that times out although the store has replied is told to keep reading stdin', () => {
@@ -51,6 +53,20 @@ describe('a node that times out although the store has replied is told to keep r
     });
   });
 
+  test.each([
+    [0, 'giving up'],
+    [13, 'java.util.concurrent.TimeoutException'],
+    [13, 'context deadline exceeded'],
+    [11, 'no reply from seq-kv'],
+    [11, "seq-kv didn't respond"],
+  ])('if it sends its client error %i with the text "%s" after 100 ms', async (code, text) => {
+    expect(await causeOf(waiting(100, () => ({ type: 'error', code, text })))).toMatchObject(KEEP_READING);
+  });
+
+  test('if it sends its client an error that names no timeout after 500 ms', async () => {
+    expect(await causeOf(waiting(500, () => OWN_ERROR))).toMatchObject(KEEP_READING);
+  });
+
   test('and to check its handling of error replies, because a node that drops them behaves in the same way', async () => {
     expect((await causeOf(waiting(1000, () => TIMED_OUT)))?.remedy).toContain('including errors such as 20');
   });
@@ -58,6 +74,7 @@ describe('a node that times out although the store has replied is told to keep r
   test('if the reply that it missed was a success', async () => {
     const write = { type: 'write', key: 'total', value: 1 };
     expect(await causeOf(waiting(1000, () => TIMED_OUT, write))).toMatchObject(KEEP_READING);
+    expect(await causeOf(waiting(100, () => OWN_ERROR, write))).toMatchObject(KEEP_READING);
   });
 
   test.each(['_queue.Empty', 'context deadline exceeded', 'RPC timed out', 'Timeout'])(
@@ -107,9 +124,11 @@ describe('a node that has read error 20 gets the cause missing-key', () => {
       'quotes the error under another code after a pause',
       waiting(1000, ({ text }) => ({ type: 'error', code: 13, text: `seq-kv: ${String(text)}` })),
     ],
+    ['answers with an error of its own after 200 ms, as a JVM can', waiting(200, () => OWN_ERROR)],
     ['reports a timeout at once', waiting(0, () => TIMED_OUT)],
     ['retries the read with pauses, and then gives up', retrying],
     ['exits with an error that is not a timeout', waiting(1000, crashing('no value in the reply'))],
+    ['exits at once and claims that it got no response', waiting(0, crashing('no response from seq-kv'))],
     [
       'exits with an error that quotes the code and mentions a timeout',
       waiting(0, crashing('failed or timed out: code 20')),
@@ -134,7 +153,7 @@ describe('a node that has read error 20 gets the cause missing-key', () => {
 test.each<[what: string, asksPeer: boolean, request: Body]>([
   ['also waits for another node', true, READ],
   ['backs off after a rejected cas', false, { type: 'cas', key: 'total', from: 1, to: 2 }],
-])('a node that %s is not said to miss the reply of the store', async (_, asksPeer, request) => {
+])('a node that %s fails for its error reply, and gets no cause', async (_, asksPeer, request) => {
   const node: Node = (ports) => {
     void ports.ask('seq-kv', { type: 'write', key: 'total', value: 0 });
     const handle = waiting(1000, () => TIMED_OUT, request)(ports);
@@ -144,5 +163,8 @@ test.each<[what: string, asksPeer: boolean, request: Body]>([
       return handle(body, src);
     };
   };
-  expect((await causeOf(node))?.id).not.toBe('never-answers');
+  expect(await failureOn(hosted(node))).toMatchObject({
+    operation: { failure: { kind: 'error', reply: TIMED_OUT } },
+    cause: undefined,
+  });
 });
