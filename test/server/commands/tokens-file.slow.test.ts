@@ -15,7 +15,7 @@ import { addressOf, network, nobody, peersOf, together } from '../../support/pro
 import { ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { Certificate } from '../../support/process/tls.ts';
 
-const FULL = 'the-token-of-the-server';
+const FULL = 'c47d'.repeat(16);
 
 const READ_AGAIN =
   'info: the list of tokens and keys has been read again, but changing TOKEN in the environment needs a restart';
@@ -136,18 +136,19 @@ test.each(['\n', '\r', '\r\n'])('lines of the tokens file may end with %j', (end
 });
 
 test('the main token can be rotated with SIGHUP, both tokens work while both are listed, and an empty file is not loaded', async () => {
-  const file = new TokensFile('old');
+  const [old, next] = ['3e9a'.repeat(16), '5d02'.repeat(16)];
+  const file = new TokensFile(old);
   const secured = await startServer({ args: ['--token-file', file.path] });
-  expect([await outcome(secured, 'x', 'old'), await outcome(secured, 'x', 'new')]).toEqual([
+  expect([await outcome(secured, 'x', old), await outcome(secured, 'x', next)]).toEqual([
     '200',
     '401 unauthorized',
   ]);
-  file.write('old', 'new', '');
+  file.write(old, next, '');
   await reload(secured);
-  expect([await outcome(secured, 'x', 'old'), await outcome(secured, 'x', 'new')]).toEqual(['200', '200']);
-  file.write('new');
+  expect([await outcome(secured, 'x', old), await outcome(secured, 'x', next)]).toEqual(['200', '200']);
+  file.write(next);
   await reload(secured);
-  expect([await outcome(secured, 'x', 'old'), await outcome(secured, 'x', 'new')]).toEqual([
+  expect([await outcome(secured, 'x', old), await outcome(secured, 'x', next)]).toEqual([
     '401 unauthorized',
     '200',
   ]);
@@ -155,7 +156,7 @@ test('the main token can be rotated with SIGHUP, both tokens work while both are
   expect(await reload(secured)).toEqual([
     `error: the list of tokens and keys was not reloaded, so the previous one stays in use: --token-file ${file.path} is empty`,
   ]);
-  expect(await outcome(secured, 'x', 'new')).toBe('200');
+  expect(await outcome(secured, 'x', next)).toBe('200');
 });
 
 test('a cluster key that is added with SIGHUP lets a server join that has only the new key', async () => {
@@ -223,7 +224,7 @@ describe('an invalid tokens file', () => {
       message: expect.stringContaining(`--tokens-file ${file.path}${why}`),
     });
     expect(() => tokensIn(file, FULL)).toThrow(refusal);
-    expect(() => tokensIn(file, FULL)).not.toThrow(/secret|sécret|the-token|likes/);
+    expect(() => tokensIn(file, FULL)).not.toThrow(/secret|sécret|c47dc47d|likes/);
   });
 
   test('is refused if there is no main token, because everybody could then increment anyway', () => {
@@ -262,7 +263,9 @@ describe('SIGHUP claims no reload of a secret from the environment', () => {
   });
 
   test('but does report the reload of a file that a variable names, which takes precedence', async () => {
-    const server = await startServer({ env: { TOKEN_FILE: new TokensFile('other').path, TOKEN: FULL } });
+    const server = await startServer({
+      env: { TOKEN_FILE: new TokensFile('3e9a'.repeat(16)).path, TOKEN: FULL },
+    });
     expect(await reload(server)).toEqual(['info: the list of tokens and keys has been read again']);
   });
 });

@@ -6,11 +6,11 @@ import { type Exit, run, temporaryDirectory } from '../process/program.ts';
 import { jsonOf, type ServerProcess, startServer } from '../process/server-process.ts';
 import { installedEnv } from './operator.ts';
 
-const token = '0123456789abcdef'.repeat(4);
-export const WITH_TOKEN = { authorization: `Bearer ${token}` };
+export const TOKEN = '0123456789abcdef'.repeat(4);
+export const WITH_TOKEN = { authorization: `Bearer ${TOKEN}` };
 
 export const startPrivate = (...args: string[]): Promise<ServerProcess> =>
-  startServer({ args: ['--private', ...args], env: { TOKEN: token } });
+  startServer({ args: ['--private', ...args], env: { TOKEN } });
 
 export const urlOf = ({ port }: ServerProcess): string => `http://127.0.0.1:${port}`;
 
@@ -43,7 +43,7 @@ export class Terminal {
     variables: Readonly<Record<string, string>> = {},
   ): Promise<Exit> {
     const url = urlOf(server);
-    const env = { ...this.#env, url, token, ...variables };
+    const env = { ...this.#env, url, token: TOKEN, ...variables };
     return run('sh', ['-c', commands.replaceAll('http://localhost:8080', url)], { cwd: this.directory, env });
   }
 }
