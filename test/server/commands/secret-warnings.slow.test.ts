@@ -102,7 +102,7 @@ const MISTAKES: [what: string, files: Files, warning: RegExp, token?: string, co
     ['a comment', 'likes/ # badges'],
     ['another permission', `likes/${OLD} read likes/`],
     ['quotes', '"likes/"'],
-    ['a \\*', 'likes/*'],
+    ['a wildcard', 'likes/*'],
   ].map(([what = '', prefix = '']): (typeof MISTAKES)[number] => [
     `the prefix ${prefix}`,
     { '--tokens-file': `${PUBLIC} increment ${prefix}` },

@@ -37,6 +37,9 @@ const VARIABLES = [
   '__SHOP_TOKEN__',
   '{{shop.token2}}',
   '<shop-token-2>',
+  '$ANSIBLE_VAULT;1.1;AES256',
+  'null',
+  'undefined',
 ];
 
 describe('a main token gets a warning', () => {
@@ -49,6 +52,7 @@ describe('a main token gets a warning', () => {
     ...['#', '##', ';', '//', '--'].map((marker) => marker + OLD),
     '#/xQ7+Lk2mB9vRt4sWz1yHc6dNf3gJp8aEu5iOo0Ab+c=',
     '#eyJhbGci.eyJzdWIi.c2lnbmF0',
+    `#old:${OLD}(leaked)`,
     '#',
     '#'.repeat(40),
     'production:',
@@ -61,15 +65,17 @@ describe('a main token gets a warning', () => {
     '/run/secrets/token',
     'REPLACE_ME_BEFORE_2028',
     'changeme12345678',
-    'x'.repeat(32),
+    'YOUR_TOKEN_HERE_123',
+    'xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx',
+    '0'.repeat(32),
   ])('if it is the placeholder %s', (token) => expectWarning(token, 'looks like a placeholder'));
 
-  test.each(['null', 'undefined', MAIN.slice(0, 15)])('if it is as short as %s', (token) =>
+  test.each(['hunter2', MAIN.slice(0, 15)])('if it is as short as %s', (token) =>
     expectWarning(token, 'is shorter than 16 characters'),
   );
 
   test('only once if it also serves as the cluster key', () => {
-    expect(warningsWith({ TOKEN: 'null' })).toEqual([starting('the main token is shorter')]);
+    expect(warningsWith({ TOKEN: 'hunter2' })).toEqual([starting('the main token is shorter')]);
   });
 });
 
@@ -120,6 +126,7 @@ describe('a line of the file of restricted tokens', () => {
 
   test.each([
     ['read likes/ # badges', 'prefix seems to include a comment'],
+    ['increment likes/# The shop', 'prefix seems to include a comment'],
     ['read # Prometheus', 'prefix seems to include a comment'],
     ['read likes/ // badges', 'prefix seems to include a comment'],
     ['read-key likes/tea #badge', 'key seems to include a comment'],
@@ -128,9 +135,9 @@ describe('a line of the file of restricted tokens', () => {
     ['increment a/pub increment:1 views', 'prefix seems to include another permission'],
     ['increment likes/ read likes/', 'prefix seems to include another permission'],
     ['read increment likes/', 'prefix seems to include another permission'],
-    ['read *', 'prefix seems to include a *'],
-    ['increment likes/*', 'prefix seems to include a *'],
-    ['increment-key posts/*/likes', 'key seems to include a *'],
+    ['read *', 'prefix seems to include a wildcard'],
+    ['increment likes/*', 'prefix seems to include a wildcard'],
+    ['increment-key posts/*/likes', 'key seems to include a wildcard'],
     ['read ""', 'prefix seems to include quotes'],
     ["read-key 'likes/green tea'", 'key seems to include quotes'],
     ['read “likes/”', 'prefix seems to include quotes'],
@@ -148,6 +155,7 @@ describe('a line of the file of restricted tokens', () => {
     'likes/green tea',
     'books/how to read a map',
     'posts/must read',
+    'notifications read',
     'https://example.org/tea',
     'sums/2*3',
     "likes/rock 'n' roll",
@@ -183,6 +191,7 @@ describe('good secrets', () => {
     '$b3N@f8Kx!5Vd%1Hs6Y',
     '$b3Nf8Kx5Vd1Hs6Y',
     '#4hT!w^9Qe&2Zr*7Lp',
+    `exchange-me-${OLD}`,
     'monkey-kettle-lantern-fog',
   ])('get no warning: %s', (secret) => {
     expect(warningsWith({ TOKEN: secret, CLUSTER_KEY: secret })).toEqual([]);
