@@ -153,5 +153,7 @@ function keysFrom(lines: string, name: string): readonly string[] {
   // Version 0.1.0 uses the whole variable as one key, including any white space, so accept that form as well.
   const all = name === KEY_VARIABLE ? [...new Set([...keys, lines])] : keys;
   if (keys.every((key) => key.length >= MIN_KEY_CHARS)) return all;
-  throw new UsageError(`${name} must hold keys of ${MIN_KEY_CHARS} characters or more`);
+  throw new UsageError(
+    `${name} must hold keys of ${MIN_KEY_CHARS} characters or more: every line counts as a key, so remove any comments`,
+  );
 }
