@@ -115,7 +115,8 @@ const MISTAKES: [what: string, files: Files, warning: RegExp, token?: string, co
 describe.each(['at the start', 'after SIGHUP'])('%s', (when) => {
   async function serverWith(mistake: Files, ...args: string[]): Promise<ServerProcess> {
     const files = filesWith(when === 'at the start' ? { ...CLEAN, ...mistake } : CLEAN);
-    const server = await startServer({ args: [...files.args, ...args] });
+    // The default number of connections gets a warning on a machine with a low limit on open files.
+    const server = await startServer({ args: [...files.args, ...args, '--max-connections', '10'] });
     if (when === 'at the start') return server;
     files.write(mistake);
     await reload(server);
@@ -142,54 +143,60 @@ describe.each(['at the start', 'after SIGHUP'])('%s', (when) => {
   });
 });
 
-test('the steps for replacing a cluster key remove a comment under load, keep the count exact, and shut out a peer that only knows the comment', async () => {
-  // Each server has a key of its own, so only the comment holds this cluster together.
-  const ownKeys = [KEY, OLD, MAIN];
-  const members: { server: ServerProcess; write: (files: Files) => void; ownKey: string }[] = [];
-  for (const [index, ownKey] of ownKeys.entries()) {
-    const { args, write } = filesWith({ '--cluster-key-file': `${COMMENT}\n${ownKey}` });
-    const peers = members.slice(0, 1).flatMap(({ server }) => ['--peers', addressOf(server)]);
-    members.push({ server: await deaf(`member-${index}`, ...args, ...peers), write, ownKey });
-  }
-  const servers = members.map(({ server }) => server);
-  await together(servers);
-  for (const server of servers)
-    expect(warningsOf(server)).toContainEqual(expect.stringContaining('#replacing-the-cluster-key'));
+/** The manual's two procedures. Each has the key of each server, and the lines of a server's file after each step. */
+const PROCEDURES: [name: string, ownKeys: string[], steps: ((ownKey: string) => string[])[]][] = [
+  ['the comment is deleted from files that share a good key', [KEY, KEY, KEY], [(ownKey) => [ownKey]]],
+  [
+    'the three steps replace files that only share the comment',
+    [KEY, OLD, MAIN],
+    [(ownKey) => [COMMENT, ownKey, NEW_KEY], (ownKey) => [NEW_KEY, COMMENT, ownKey], () => [NEW_KEY]],
+  ],
+];
 
-  let acknowledged = 0;
-  const done = new AbortController();
-  const load = Promise.all(
-    servers.map(async (server) => {
-      while (!done.signal.aborted) {
-        await server.increment('likes');
-        acknowledged++;
-      }
-    }),
-  );
-  const values = () => Promise.all(servers.map(async (server) => (await server.read('likes')).value));
-  const steps = [
-    (ownKey: string) => [COMMENT, ownKey, NEW_KEY],
-    (ownKey: string) => [NEW_KEY, COMMENT, ownKey],
-    () => [NEW_KEY],
-  ];
-  for (const linesAfter of steps) {
-    for (const { server, write, ownKey } of members) {
-      write({ '--cluster-key-file': linesAfter(ownKey).join('\n') });
-      await reload(server);
-      // Increments still reach every server, which shows that the cluster has not split.
-      const least = acknowledged + 30;
-      await until(async () => (await values()).every((value) => value >= least));
+test.each(PROCEDURES)(
+  'a cluster under load counts exactly, and then refuses a peer that only knows the comment in its key file, after %s',
+  async (_, ownKeys, steps) => {
+    const members: { server: ServerProcess; write: (files: Files) => void; ownKey: string }[] = [];
+    for (const [index, ownKey] of ownKeys.entries()) {
+      const { args, write } = filesWith({ '--cluster-key-file': `${COMMENT}\n${ownKey}` });
+      const peers = members.slice(0, 1).flatMap(({ server }) => ['--peers', addressOf(server)]);
+      members.push({ server: await deaf(`member-${index}`, ...args, ...peers), write, ownKey });
     }
-  }
-  done.abort();
-  await load;
-  await eventually(async () => expect(await values()).toEqual(servers.map(() => acknowledged)));
-  for (const server of servers) expect((await reload(server)).join()).not.toContain('cluster key');
+    const servers = members.map(({ server }) => server);
+    await together(servers);
+    for (const server of servers)
+      expect(warningsOf(server)).toContainEqual(expect.stringContaining('#replacing-the-cluster-key'));
 
-  const { args } = filesWith({ '--cluster-key-file': COMMENT });
-  const stranger = await deaf('stranger', ...args, '--peers', servers.map(addressOf).join());
-  await until(() => warningsOf(stranger).filter((warning) => warning.includes('is refused')).length >= 3);
-  expect(await peersOf(stranger)).toEqual([]);
-  expect((await stranger.read('likes')).value).toBe(0);
-  await together(servers);
-});
+    let acknowledged = 0;
+    const done = new AbortController();
+    const load = Promise.all(
+      servers.map(async (server) => {
+        while (!done.signal.aborted) {
+          await server.increment('likes');
+          acknowledged++;
+        }
+      }),
+    );
+    const values = () => Promise.all(servers.map(async (server) => (await server.read('likes')).value));
+    for (const linesAfter of steps) {
+      for (const { server, write, ownKey } of members) {
+        write({ '--cluster-key-file': linesAfter(ownKey).join('\n') });
+        await reload(server);
+        // Increments still reach every server, which shows that the cluster has not split.
+        const least = acknowledged + 30;
+        await until(async () => (await values()).every((value) => value >= least));
+      }
+    }
+    done.abort();
+    await load;
+    await eventually(async () => expect(await values()).toEqual(servers.map(() => acknowledged)));
+    for (const server of servers) expect((await reload(server)).join()).not.toContain('cluster key');
+
+    const { args } = filesWith({ '--cluster-key-file': COMMENT });
+    const stranger = await deaf('stranger', ...args, '--peers', servers.map(addressOf).join());
+    await until(() => warningsOf(stranger).filter((warning) => warning.includes('is refused')).length >= 3);
+    expect(await peersOf(stranger)).toEqual([]);
+    expect((await stranger.read('likes')).value).toBe(0);
+    await together(servers);
+  },
+);
