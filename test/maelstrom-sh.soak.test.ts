@@ -193,6 +193,34 @@ describe('when it is called from outside its checkout', () => {
     },
   );
 
+  describe.each(['workbench', 'maelstrom'])('on the engine %s', (ENGINE) => {
+    /** Runs the script in a new folder, with an engine that prints the file that `--bin` names. Returns that output. */
+    function testedFrom(files: readonly string[], command: string, ...args: string[]): string {
+      const checkout = project(`with a node for ${ENGINE}`);
+      const engine = join(checkout, 'bin/g-counter-workbench');
+      writeFileSync(engine, '#!/bin/sh\nwhile [ "$1" != --bin ]; do shift; done\ncat "$2"\n');
+      writeFileSync(join(checkout, 'bin/g-counter'), 'our node');
+      const caller = temporaryDirectory();
+      mkdirSync(join(caller, 'bin'));
+      for (const name of files) writeFileSync(join(caller, name), "the caller's node");
+      symlinkSync(join(checkout, 'maelstrom.sh'), join(caller, 'link'));
+      const file = command === 'link' ? './link' : join(checkout, command);
+      return onWorkbench(file, args, { ENGINE, MAELSTROM: engine }, caller).said;
+    }
+
+    test.each(['maelstrom.sh', 'link'])(
+      "tests its own checkout's node if %s gets no arguments",
+      (command) => {
+        expect(testedFrom([], command)).toBe('our node');
+        expect(testedFrom(['bin/g-counter'], command)).toBe('our node');
+      },
+    );
+
+    test("finds the caller's --bin in the caller's folder", () => {
+      expect(testedFrom(['bin/mine'], 'link', 'test', '--bin', 'bin/mine')).toBe("the caller's node");
+    });
+  });
+
   test('finds its own checkout through a link whose name looks like a flag', () => {
     symlinkSync('absolute', join(stranger, '-n'));
     expect(onWorkbench('sh', ['--', '-n'], {}, stranger).said).toBe(CHALLENGE);
