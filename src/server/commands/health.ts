@@ -1,7 +1,7 @@
 /** Runs `g-counter-server health`, which asks a server whether it accepts increments. */
 import { readFileSync } from 'node:fs';
 import { stdout } from 'node:process';
-import { type Environment, helpFlag } from '../../common/cli/settings.ts';
+import type { Environment } from '../../common/cli/settings.ts';
 import { askHealth } from '../http/ask-health.ts';
 import { serverFlags, serverSettingsFrom } from './server-options.ts';
 import { tlsFlags } from './tls-files.ts';
@@ -19,13 +19,13 @@ you can omit them: the default is the options that the container started with.`;
  * invalid.
  */
 export async function showHealth(args: string[], environment: Environment): Promise<void> {
-  const settings = serverSettingsFrom(args.length === 0 ? argumentsOfContainer() : args, environment);
-  const { port, host } = serverFlags;
-  const options = settings.valuesOf({ port, host, tlsCert: tlsFlags.tlsCert, help: helpFlag });
-  if (options.help) {
+  if (args.includes('--help')) {
     stdout.write(`${healthHelp}\n`);
     return;
   }
+  const settings = serverSettingsFrom(args.length === 0 ? argumentsOfContainer() : args, environment);
+  const { port, host } = serverFlags;
+  const options = settings.valuesOf({ port, host, tlsCert: tlsFlags.tlsCert });
   const { isOk, body } = await askHealth({ ...options, isTls: options.tlsCert !== undefined });
   stdout.write(`${body}\n`);
   process.exitCode = isOk ? 0 : 1;

@@ -30,6 +30,31 @@ describe('--help and --version', () => {
       stderr: '',
     });
   });
+
+  test.each([
+    [['--host', '0.0.0.0'], {}],
+    [['--private'], {}],
+    [['--token-file', '/dev/null/token'], {}],
+    [['--port', 'x', '--frobnicate'], {}],
+    [[], { PORT: 'x', VERBOSE: 'debug' }],
+  ])(
+    'work with the flags %j and the variables %j, with which the server would not start',
+    async (args, env) => {
+      expect((await unserved(args, env)).status).toBe(2);
+      expect(await unserved([...args, '--help'], env)).toEqual(await unserved(['--help']));
+      expect(await unserved(['--version', ...args], env)).toEqual(await unserved(['--version']));
+    },
+  );
+
+  test.each(['restore', 'import', 'export', 'health'])(
+    '%s --help works despite invalid variables',
+    async (name) => {
+      expect(await unserved([name, '--help'], { PORT: 'x', STORE: 'x', TOKEN: 'x y' })).toMatchObject({
+        status: 0,
+        stdout: expect.stringContaining(`Usage: g-counter-server ${name} `),
+      });
+    },
+  );
 });
 
 describe('an invalid port', () => {
