@@ -1,5 +1,5 @@
 /** Tests that a flag's parsing, environment variable, help and formatting all follow from its one declaration. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { UsageError } from '../../../src/common/cli/arguments.ts';
 import * as flag from '../../../src/common/cli/flags.ts';
 import { argumentsFor, helpOf, parseOptions, Settings } from '../../../src/common/cli/settings.ts';
@@ -36,6 +36,39 @@ test.each([
     expect(() => valuesOf(args, environment)).toThrow(new UsageError(message));
   },
 );
+
+describe('a flag that takes a whole number', () => {
+  const limit = flag.count('--limit N', 'a limit', { default: 1, max: 10_000_000 });
+
+  test.each([
+    ['1e+06', 1_000_000],
+    ['1E6', 1_000_000],
+    ['2.5e+06', 2_500_000],
+    ['1.000000e+06', 1_000_000],
+    ['600.0', 600],
+    [' +600 ', 600],
+  ])('reads %j as %d', (text, value) => {
+    expect(limit.read(text, 'LIMIT')).toBe(value);
+  });
+
+  test.each(['1.000', '1.000.000', '1,000', '1.5', '1.25e1', '1e-1', '1e8', '1e999', '1e', '600.', '0x10'])(
+    'refuses %j',
+    (text) => {
+      expect(() => limit.read(text, 'LIMIT')).toThrow(
+        new UsageError(`LIMIT takes a whole number from 1 to 10000000, not '${text}'`),
+      );
+    },
+  );
+});
+
+test.each([
+  ['y', true],
+  ['Y', true],
+  ['n', false],
+  ['N', false],
+])('the word %j sets the variable of a switch to %s', (LOUD, isLoud) => {
+  expect(valuesOf([], { LOUD })).toMatchObject({ isLoud });
+});
 
 test('the help for flags shows their defaults, and is wrapped to the given width', () => {
   expect(`\n${helpOf(flags, 18, 60)}`).toBe(`

@@ -134,7 +134,7 @@ describe('flags accept the same values as in Maelstrom', () => {
   test.each([
     [['--time-limit', '1.5'], "--time-limit takes a whole number from 1 to 1000000, not '1.5'"],
     [['--time-limit', '0'], "--time-limit takes a whole number from 1 to 1000000, not '0'"],
-    [['--time-limit', '1e1'], "--time-limit takes a whole number from 1 to 1000000, not '1e1'"],
+    [['--time-limit', '1.000'], "--time-limit takes a whole number from 1 to 1000000, not '1.000'"],
     [['--latency', '1.5'], "--latency takes a whole number from 0 to 1000000, not '1.5'"],
     [['--latency=-1'], "--latency takes a whole number from 0 to 1000000, not '-1'"],
     [['--node-count', '0'], "--node-count takes a whole number from 1 to 1000, not '0'"],
