@@ -9,6 +9,7 @@ import { appendFileSync, closeSync, fstatSync, openSync, readSync } from 'node:f
 import { devNull } from 'node:os';
 import { join, resolve } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
+import { hasCode } from '../../common/runtime/error.ts';
 import { LineWriter, readLines } from '../../common/runtime/lines.ts';
 import { systemClock } from '../../common/runtime/system.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
@@ -212,9 +213,6 @@ function isOfAnotherUser(pid: number): boolean {
     return hasCode(error, 'EPERM');
   }
 }
-
-const hasCode = (error: unknown, code: string): boolean =>
-  error instanceof Error && 'code' in error && error.code === code;
 
 /**
  * Describes an error from `spawn`. The program is known to exist, so ENOENT means that the interpreter in its `#!` line

@@ -2,6 +2,7 @@
  * Tests the server on a real etcd that is set up as in production: with users, tokens, certificates, learners and
  * alarms.
  */
+import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -14,7 +15,7 @@ import { maintain } from '../../support/etcd/etcd-under-test.ts';
 import { EventStream } from '../../support/http/event-stream.ts';
 import { eventually } from '../../support/eventually.ts';
 import { objectFrom } from '../../support/json.ts';
-import { atEnd, endAll, temporaryDirectory } from '../../support/process/program.ts';
+import { atEnd, endAll, run, temporaryDirectory } from '../../support/process/program.ts';
 import { Proxy, portOf } from '../../support/http/proxy.ts';
 import { ServerProcess } from '../../support/process/server-process.ts';
 import { tlsFixture } from '../../support/process/tls.ts';
@@ -99,6 +100,23 @@ describe.skipIf(!hasEtcd)(`a server on etcd${etcdSuffix}`, () => {
     expect(await server.increment('likes')).toBe(1);
     await isWell(server);
     expect(messagesOf(server, 'warning')).toEqual([]);
+  });
+
+  test('logs in with a password from a named pipe that is written once, also after etcd has forgotten the login', async () => {
+    const etcd = await EtcdCluster.start(1);
+    await restrict(etcd.endpoint);
+    const pipe = join(temporaryDirectory(), 'pipe');
+    execFileSync('mkfifo', [pipe]);
+    const server = serverOn([etcd.endpoint], '--etcd-user-file', pipe);
+    await run('sh', ['-c', 'echo app:first > "$0"', pipe]);
+    await server.serving();
+    expect(await server.increment('likes')).toBe(1);
+    for (const member of etcd.members) {
+      await member.kill();
+      await member.start();
+    }
+    await eventually(() => server.increment('likes', 1, { 'idempotency-key': 'after' }));
+    expect((await server.read('likes')).value).toBe(2);
   });
 
   test('logs in again when users are added, and after a password change refuses increments until its user file has the new password', async () => {

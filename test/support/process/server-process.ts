@@ -7,7 +7,7 @@ import { documentedAs } from '../http/api-document.ts';
 import { type Counter, counterFrom, numberFrom, objectFrom, totalsFrom } from '../json.ts';
 import { type Exit, minimalEnv, Program, type Surroundings, temporaryDirectory } from './program.ts';
 
-export interface Settings extends Pick<Surroundings, 'env' | 'maxFileBlocks' | 'maxOpenFiles'> {
+export interface Settings extends Pick<Surroundings, 'env' | 'stdin' | 'maxFileBlocks' | 'maxOpenFiles'> {
   /** The data directory. By default, the server gets a new temporary directory. */
   readonly dataDir?: string;
   readonly args?: readonly string[];
