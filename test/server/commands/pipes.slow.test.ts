@@ -22,7 +22,7 @@ const pem = (name: string): string => readFileSync(tlsFixture(name), 'utf8');
 /** Returns the line that the server logs if it has reloaded `what`, and the pipe of `flag` has delivered nothing. */
 const keeps = (what: string, flag: string): unknown =>
   expect.stringMatching(
-    `^info: ${what} has been read again, but changing ${flag} \\S+ \\(a pipe that delivered nothing\\) needs a restart$`,
+    `^info: ${what} has been read again, but ${flag} \\S+ has not changed, because the pipe delivered nothing: without a new writer, changing it needs a restart$`,
   );
 
 /** A server's working directory, with a regular file for each kind of secret. */
@@ -188,6 +188,27 @@ test('one pipe can deliver both a certificate and its key, at the start and at S
     'info: the TLS certificate has been read again',
   ]);
   expect(await subjectOf(server)).toBe('second');
+});
+
+test('a server names the idle pipe of its key if a new certificate does not match the previous key', async () => {
+  const folder = new Folder();
+  const server = await folder.start('', '--tls-cert first.pem --tls-key <(cat first.key)').serving();
+  folder.write('first.pem', pem('second.pem'));
+  expect(await reload(server)).toEqual([
+    expect.stringMatching(
+      /^error: .* is not the private key .*; --tls-key \S+ has not changed, because the pipe/,
+    ),
+  ]);
+  expect(await subjectOf(server)).toBe('first');
+});
+
+test('a server names both an idle pipe and a variable that SIGHUP has not changed', async () => {
+  const server = await new Folder().start(`export TOKEN=${FIRST}`, '--tokens-file <(cat tokens)').serving();
+  expect(await reload(server)).toEqual([
+    expect.stringMatching(
+      /but --tokens-file \S+ has not changed, .*; changing TOKEN in the environment needs a restart$/,
+    ),
+  ]);
 });
 
 describe('a server whose main token has come from a named pipe', () => {
