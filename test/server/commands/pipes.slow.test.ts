@@ -239,9 +239,16 @@ describe('a server whose main token has come from a named pipe', () => {
 
   test('takes a new token from a writer that waits for a reader', async () => {
     const [folder, server] = await started();
-    const writer = new Program('sh', ['-c', `echo ${SECOND} > pipe`], { cwd: folder.path });
-    // The writer cannot report that it has begun to wait, so the test reloads until the server has met it.
-    await until(async () => (await reload(server)).includes(RELOADED));
+    // A writer cannot report that it has begun to wait, so on a busy machine it can open the pipe too late. If it does
+    // so just before the server closes the pipe, its text is lost. Each attempt therefore gets a writer of its own.
+    const writer = await until(async () => {
+      const attempt = new Program('sh', ['-c', `echo opening; echo ${SECOND} > pipe`], { cwd: folder.path });
+      await attempt.says('opening');
+      await sleep(100);
+      if ((await reload(server)).includes(RELOADED)) return attempt;
+      await attempt.kill('SIGKILL');
+      return false;
+    });
     expect((await writer.exit).status).toBe(0);
     expect(await accepted(server)).toEqual([SECOND, PUBLIC]);
   });
