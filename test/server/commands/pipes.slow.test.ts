@@ -226,8 +226,9 @@ describe('a server whose main token has come from a named pipe', () => {
     const [folder, server] = await started();
     const release = folder.fillPipe('');
     const writer = openSync(join(folder.path, 'pipe'), 'w');
-    writeSync(writer, SECOND.slice(0, 20));
     const reloaded = reload(server);
+    await sleep(300);
+    writeSync(writer, SECOND.slice(0, 20));
     await sleep(300);
     writeSync(writer, SECOND.slice(20));
     closeSync(writer);
