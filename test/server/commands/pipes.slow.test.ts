@@ -1,5 +1,8 @@
-/** Tests secrets and certificates that come from pipes, at the server's start and after SIGHUP. */
-import { execFileSync } from 'node:child_process';
+/**
+ * Tests secrets and certificates that come from pipes, at the server's start and after SIGHUP. It also tests the regular
+ * files that must not be read like a pipe: a redirected file, and a file with a lease.
+ */
+import { execFileSync, spawnSync } from 'node:child_process';
 import { closeSync, constants, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -16,6 +19,7 @@ afterEach(endAll);
 const [FIRST, SECOND, KEY] = ['c47d'.repeat(16), '3e9a'.repeat(16), '81bf'.repeat(16)];
 const [PUBLIC, LATER] = ['8c3f6a0d9b', '17e4b2c6aa'];
 const SECRETS = 'the list of tokens and keys';
+const RELOADED = `info: ${SECRETS} has been read again`;
 
 const pem = (name: string): string => readFileSync(tlsFixture(name), 'utf8');
 
@@ -212,7 +216,6 @@ test('a server names both an idle pipe and a variable that SIGHUP has not change
 });
 
 describe('a server whose main token has come from a named pipe', () => {
-  const RELOADED = `info: ${SECRETS} has been read again`;
   const failure = (why: string): unknown =>
     expect.stringContaining(`error: ${SECRETS} was not reloaded, so the previous one stays in use: ${why}`);
 
@@ -312,3 +315,54 @@ test('a login to etcd uses the latest valid password that a pipe has delivered',
   expect(password).toThrow('must hold a user and a password');
   expect(password()).toBe('second');
 });
+
+describe.each([
+  ['/dev/stdin', 0],
+  ['/dev/fd/7', 7],
+])('with a regular file behind %s', (path, descriptor) => {
+  /** Imitates macOS, where opening the path duplicates the descriptor, so that all readers share one offset. */
+  const SHARED_OFFSET = `
+    const fs = require('node:fs');
+    const { openSync, closeSync } = fs;
+    fs.openSync = (path, ...rest) => (path === '${path}' ? ${descriptor} : openSync(path, ...rest));
+    fs.closeSync = (file) => (file === ${descriptor} ? undefined : closeSync(file));`;
+
+  test.each([
+    ['on this system', ''],
+    ['if its readers share one offset', SHARED_OFFSET],
+  ])('a server reads the whole file at its start and at each SIGHUP, %s', async (_, preload) => {
+    const folder = new Folder();
+    folder.write('preload.cjs', preload);
+    const before = `export NODE_OPTIONS='--require ./preload.cjs'; exec ${descriptor}< token`;
+    const server = await folder.start(before, `--token-file ${path}`).serving();
+    expect(await reload(server)).toEqual([RELOADED]);
+    expect(await accepted(server)).toEqual([FIRST]);
+    folder.write('token', `${SECOND}\n${LATER}`);
+    expect(await reload(server)).toEqual([RELOADED]);
+    expect(await accepted(server)).toEqual([SECOND, LATER]);
+  });
+});
+
+/** Python code that takes a write lease on the file `token`, and gives it up when another process opens the file. */
+const TAKE_LEASE = `
+import fcntl, signal
+file = open('token', 'a')
+signal.signal(signal.SIGIO, lambda *_: fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_UNLCK))
+fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+print('leased', flush=True)
+`;
+const hasLeases = spawnSync('python3', ['-c', TAKE_LEASE], { cwd: temporaryDirectory() }).status === 0;
+
+test.skipIf(!hasLeases)(
+  `SIGHUP reads a regular file on which another process holds a lease${hasLeases ? '' : ' (skipped: Python cannot take a lease here)'}`,
+  async () => {
+    const folder = new Folder();
+    const server = await folder.start('', '--token-file token').serving();
+    folder.write('token', SECOND);
+    // Python runs its signal handlers between statements, so short sleeps make sure that the handler runs soon.
+    const script = `${TAKE_LEASE}import time\nwhile True: time.sleep(0.05)`;
+    await new Program('python3', ['-c', script], { cwd: folder.path }).says('leased');
+    expect(await reload(server)).toEqual([RELOADED]);
+    expect(await accepted(server)).toEqual([SECOND]);
+  },
+);
