@@ -136,6 +136,15 @@ function offline(): string {
   return folder;
 }
 
+/** Returns a folder with mocks of the programs that Maelstrom needs, so that the script does not warn about them. */
+function tools(): string {
+  const folder = join(directory, 'tools');
+  mkdirSync(folder, { recursive: true });
+  for (const name of ['java', 'gnuplot', 'git'])
+    writeFileSync(join(folder, name), '#!/bin/sh\n', { mode: 0o755 });
+  return folder;
+}
+
 const CHALLENGE =
   'test -w g-counter --bin bin/g-counter --node-count 3 --rate 100 --time-limit 20 --nemesis partition --check strict';
 
@@ -218,6 +227,49 @@ describe('when it is called from outside its checkout', () => {
 
     test("finds the caller's --bin in the caller's folder", () => {
       expect(testedFrom(['bin/mine'], 'link', 'test', '--bin', 'bin/mine')).toBe("the caller's node");
+    });
+
+    describe('the note about where store/ is', () => {
+      let checkout: string;
+      beforeAll(() => {
+        checkout = project(`100%s noted for ${ENGINE}`);
+        launcher('g-counter', join(checkout, 'bin'));
+      });
+
+      /** Runs a shell command in the folder `cwd`. In that command, `"$0"` is the script. */
+      function shell(command: string, cwd = temporaryDirectory()) {
+        const { status, stdout, stderr } = spawnSync('sh', ['-c', command, join(checkout, 'maelstrom.sh')], {
+          cwd,
+          encoding: 'utf8',
+          env: { PATH: `${tools()}:${process.env['PATH'] ?? ''}`, ENGINE, MAELSTROM: launcher('maelstrom') },
+        });
+        return { status, stdout, stderr };
+      }
+
+      test.each(['"$0"', '"$0" test --bin bin/g-counter'])(
+        'names the checkout on stderr if %s is called from another folder, and changes nothing else',
+        (command) => {
+          const inside = shell(command, checkout);
+          expect(inside).toMatchObject({ status: 7, stderr: '' });
+          const note = `maelstrom.sh: paths such as store/ start from ${realpathSync(checkout)}\n`;
+          expect(shell(command)).toEqual({ ...inside, stderr: note });
+        },
+      );
+
+      test.each([
+        ["the test runs in the caller's folder", 'touch mine; "$0" test --bin mine'],
+        ['the command is not a test', '"$0" serve'],
+        ['the caller has entered the checkout through a link', 'ln -s "${0%/*}" link; cd link; "$0"'],
+      ])('is left out if %s', (_, command) => {
+        expect(shell(command)).toMatchObject({ status: 7, stderr: '' });
+      });
+
+      test.each([
+        ['closed', '"$0" 2>&-'],
+        ['a pipe without a reader', 'mkfifo pipe; exec 3<>pipe 2>pipe 3<&-; "$0"'],
+      ])('changes neither stdout nor the exit status if stderr is %s', (_, command) => {
+        expect(shell(command)).toEqual({ status: 7, stdout: shell('"$0"', checkout).stdout, stderr: '' });
+      });
     });
   });
 
