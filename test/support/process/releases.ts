@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * twenty-seven are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.21.
+ * twenty-eight are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.22.
  */
 export const ORACLES = [
   'ee53c80',
@@ -54,6 +54,7 @@ export const ORACLES = [
   '157cf257',
   'b444345d',
   'cb80cb0f',
+  '10ea5929',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
