@@ -105,8 +105,8 @@ export async function importFile(path: string, server: RemoteServer, options: Fi
 }
 
 /**
- * Returns the terminal from which to read the user's confirmation, or undefined in a script, where nobody would
- * answer. If the file comes from standard input, the confirmation is read from `/dev/tty`.
+ * Returns the terminal from which to read the user's confirmation, or undefined if stdout or stdin is not a terminal.
+ * If the file comes from stdin, the confirmation is read from `/dev/tty` instead, if the process has a terminal.
  */
 function keyboardOf(path: string): ReadStream | undefined {
   if (!stdout.isTTY) return undefined;
