@@ -106,7 +106,8 @@ export async function importFile(path: string, server: RemoteServer, options: Fi
 
 /**
  * Returns the terminal from which to read the user's confirmation, or undefined if stdout or stdin is not a terminal.
- * If the file comes from stdin, the confirmation is read from `/dev/tty` instead, if the process has a terminal.
+ * If the file comes from stdin, `/dev/tty` takes the place of stdin, and the result is undefined if `/dev/tty` cannot
+ * be opened.
  */
 function keyboardOf(path: string): ReadStream | undefined {
   if (!stdout.isTTY) return undefined;
