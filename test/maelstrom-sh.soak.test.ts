@@ -164,6 +164,12 @@ describe('with the workbench as its engine', () => {
   });
 });
 
+/** Shell commands that run the script, which is `"$0"`, with a stderr to which it cannot write. */
+const UNUSABLE_STDERR = [
+  ['closed', '"$0" 2>&-'],
+  ['a pipe without a reader', 'mkfifo pipe; exec 3<>pipe 2>pipe 3<&-; "$0"'],
+];
+
 describe('when it is called from outside its checkout', () => {
   let stranger: string;
   beforeAll(() => {
@@ -205,15 +211,15 @@ describe('when it is called from outside its checkout', () => {
   describe.each(['workbench', 'maelstrom'])('on the engine %s', (ENGINE) => {
     /** Runs the script in a new folder, with an engine that prints the file that `--bin` names. Returns that output. */
     function testedFrom(files: readonly string[], command: string, ...args: string[]): string {
-      const checkout = project(`with a node for ${ENGINE}`);
-      const engine = join(checkout, 'bin/g-counter-workbench');
+      const ours = project(`with a node for ${ENGINE}`);
+      const engine = join(ours, 'bin/g-counter-workbench');
       writeFileSync(engine, '#!/bin/sh\nwhile [ "$1" != --bin ]; do shift; done\ncat "$2"\n');
-      writeFileSync(join(checkout, 'bin/g-counter'), 'our node');
+      writeFileSync(join(ours, 'bin/g-counter'), 'our node');
       const caller = temporaryDirectory();
       mkdirSync(join(caller, 'bin'));
       for (const name of files) writeFileSync(join(caller, name), "the caller's node");
-      symlinkSync(join(checkout, 'maelstrom.sh'), join(caller, 'link'));
-      const file = command === 'link' ? './link' : join(checkout, command);
+      symlinkSync(join(ours, 'maelstrom.sh'), join(caller, 'link'));
+      const file = command === 'link' ? './link' : join(ours, command);
       return onWorkbench(file, args, { ENGINE, MAELSTROM: engine }, caller).said;
     }
 
@@ -229,29 +235,30 @@ describe('when it is called from outside its checkout', () => {
       expect(testedFrom(['bin/mine'], 'link', 'test', '--bin', 'bin/mine')).toBe("the caller's node");
     });
 
-    describe('the note about where store/ is', () => {
-      let checkout: string;
-      beforeAll(() => {
-        checkout = project(`100%s noted for ${ENGINE}`);
-        launcher('g-counter', join(checkout, 'bin'));
+    let checkout: string;
+    let note: string;
+    beforeAll(() => {
+      checkout = project(`100%s noted for ${ENGINE}`);
+      launcher('g-counter', join(checkout, 'bin'));
+      note = `maelstrom.sh: paths such as store/ start from ${realpathSync(checkout)}\n`;
+    });
+
+    /** Runs a shell command in the folder `cwd`. In that command, `"$0"` is the script. */
+    function shell(command: string, cwd = temporaryDirectory()) {
+      const { status, stdout, stderr } = spawnSync('sh', ['-c', command, join(checkout, 'maelstrom.sh')], {
+        cwd,
+        encoding: 'utf8',
+        env: { PATH: `${tools()}:${process.env['PATH'] ?? ''}`, ENGINE, MAELSTROM: launcher('maelstrom') },
       });
+      return { status, stdout, stderr };
+    }
 
-      /** Runs a shell command in the folder `cwd`. In that command, `"$0"` is the script. */
-      function shell(command: string, cwd = temporaryDirectory()) {
-        const { status, stdout, stderr } = spawnSync('sh', ['-c', command, join(checkout, 'maelstrom.sh')], {
-          cwd,
-          encoding: 'utf8',
-          env: { PATH: `${tools()}:${process.env['PATH'] ?? ''}`, ENGINE, MAELSTROM: launcher('maelstrom') },
-        });
-        return { status, stdout, stderr };
-      }
-
+    describe('the note about where store/ is', () => {
       test.each(['"$0"', '"$0" test --bin bin/g-counter'])(
         'names the checkout on stderr if %s is called from another folder, and changes nothing else',
         (command) => {
           const inside = shell(command, checkout);
           expect(inside).toMatchObject({ status: 7, stderr: '' });
-          const note = `maelstrom.sh: paths such as store/ start from ${realpathSync(checkout)}\n`;
           expect(shell(command)).toEqual({ ...inside, stderr: note });
         },
       );
@@ -264,12 +271,77 @@ describe('when it is called from outside its checkout', () => {
         expect(shell(command)).toMatchObject({ status: 7, stderr: '' });
       });
 
+      test.each(UNUSABLE_STDERR)(
+        'changes neither stdout nor the exit status if stderr is %s',
+        (_, command) => {
+          expect(shell(command)).toEqual({ status: 7, stdout: shell('"$0"', checkout).stdout, stderr: '' });
+        },
+      );
+    });
+
+    describe("the warning that the caller's node is not the one that is tested", () => {
+      /** Returns a new folder with a `bin/g-counter` of its own. */
+      function folderWithNode(): string {
+        const folder = join(temporaryDirectory(), '100%s mine');
+        mkdirSync(join(folder, 'bin'), { recursive: true });
+        writeFileSync(join(folder, 'bin/g-counter'), "the caller's node");
+        return folder;
+      }
+
       test.each([
-        ['closed', '"$0" 2>&-'],
-        ['a pipe without a reader', 'mkfifo pipe; exec 3<>pipe 2>pipe 3<&-; "$0"'],
-      ])('changes neither stdout nor the exit status if stderr is %s', (_, command) => {
-        expect(shell(command)).toEqual({ status: 7, stdout: shell('"$0"', checkout).stdout, stderr: '' });
+        ['"$0"', 'bin/g-counter'],
+        ['"$0" test --bin bin/g-counter', 'bin/g-counter'],
+        ['"$0" test --bin=bin/g-counter', 'bin/g-counter'],
+        ['"$0" test --bin ./bin/g-counter', './bin/g-counter'],
+      ])('goes to stderr for %s, and changes neither stdout nor the exit status', (command, bin) => {
+        const warning =
+          `maelstrom.sh: warning: this tests ${realpathSync(checkout)}/${bin}, not your ${bin}; ` +
+          'to test yours, run "maelstrom.sh test" and give --bin an absolute path\n';
+        expect(shell(command, folderWithNode())).toEqual({
+          ...shell(command, checkout),
+          stderr: note + warning,
+        });
       });
+
+      test('does not change which node is tested', () => {
+        expect(testedFrom(['bin/g-counter'], 'link', 'test', '--bin', 'bin/g-counter')).toBe('our node');
+      });
+
+      test("gives advice that selects the caller's node", () => {
+        const bin = join(folderWithNode(), 'bin/g-counter');
+        expect(testedFrom(['bin/g-counter'], 'link', 'test', '--bin', bin)).toBe("the caller's node");
+      });
+
+      test.each([
+        ['no such file', 'rm bin/g-counter'],
+        ['a folder of that name', 'rm bin/g-counter; mkdir bin/g-counter'],
+        ['a symbolic link to our node', 'ln -sf "${0%/*}/bin/g-counter" bin/g-counter'],
+        ['a hard link to our node', 'ln -f "${0%/*}/bin/g-counter" bin/g-counter'],
+        ['a symbolic link to our bin folder', 'rm -r bin; ln -s "${0%/*}/bin" bin'],
+      ])('is left out if the caller has %s', (_, prepare) => {
+        const result = shell(`${prepare}; "$0" test --bin bin/g-counter`, folderWithNode());
+        expect(result).toMatchObject({ status: 7, stderr: note });
+      });
+
+      test.each([
+        ["the caller's node", 'bin=$PWD/bin/g-counter'],
+        ['our node', 'bin=${0%/*}/bin/g-counter'],
+        [
+          "our node, even if the caller's folder contains a copy of that whole path",
+          'bin=${0%/*}/bin/g-counter; mkdir -p ".${bin%/*}"; touch ".$bin"',
+        ],
+      ])('is left out if --bin is the absolute path of %s', (_, prepare) => {
+        const result = shell(`${prepare}; "$0" test --bin "$bin"`, folderWithNode());
+        expect(result).toMatchObject({ status: 7, stderr: note });
+      });
+
+      test.each(UNUSABLE_STDERR)(
+        'changes neither stdout nor the exit status if stderr is %s',
+        (_, command) => {
+          const { stdout } = shell('"$0"', checkout);
+          expect(shell(command, folderWithNode())).toEqual({ status: 7, stdout, stderr: '' });
+        },
+      );
     });
   });
 
