@@ -40,7 +40,8 @@ export const ADVICE_BY_ANOMALY = {
     SHARED_STATE,
   'wrong-sum':
     'In the end, every node must return the sum of all acknowledged adds. Keep one total for each node, which only ' +
-    `that node increases, and add up all totals for a read. Send or store totals, not deltas. ${SHARED_STATE}`,
+    'that node increases, and add up all totals for a read. Send or store totals, not deltas. When totals arrive, ' +
+    `compare them with the totals that you have, and keep the larger total for each node. ${SHARED_STATE}`,
   'inconsistent-offsets': UNIQUE_OFFSETS,
   duplicate: UNIQUE_OFFSETS,
   'nonmonotonic-send': `The offsets of a key must increase from one send to the next. ${ONE_OWNER}`,
