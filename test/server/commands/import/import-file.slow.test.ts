@@ -349,7 +349,7 @@ describe.skipIf(!hasTerminal)(`import in a terminal${terminalSuffix}`, () => {
     },
   );
 
-  test.each(['IMPORT FILE --yes', 'IMPORT FILE < /dev/null'])(
+  test.each(['IMPORT FILE --yes', 'IMPORT FILE < /dev/null', 'IMPORT FILE | tee /dev/null'])(
     '%s imports without asking for confirmation',
     async (command) => {
       const server = await startServer();
