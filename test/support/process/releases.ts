@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * twenty-eight are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.22.
+ * twenty-nine are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.23.
  */
 export const ORACLES = [
   'ee53c80',
@@ -55,6 +55,7 @@ export const ORACLES = [
   'b444345d',
   'cb80cb0f',
   '10ea5929',
+  'db2f3d44',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
