@@ -31,7 +31,7 @@ With --url, import adds the counts in a CSV or JSON file of up to ${MAX_FILE_MIB
 keys and counts, or tells you which flags choose them, and it sums rows that have the same key. It checks the whole file
 before it writes anything; docs/moving.md lists the reasons for a refusal. Counters only grow, so an import cannot be
 undone. In a terminal, import shows what it will do and asks for confirmation. If its input or output is redirected,
-import can write without asking, so use --dry-run first. Repeating an import counts nothing twice.
+import may write without asking, so use --dry-run first. Repeating an import counts nothing twice.
 
 ${helpOf(forFile, HELP_COLUMN)}
 
