@@ -296,7 +296,7 @@ describe('when it is called from outside its checkout', () => {
       ])('goes to stderr for %s, and changes neither stdout nor the exit status', (command, bin) => {
         const warning =
           `maelstrom.sh: warning: this tests ${realpathSync(checkout)}/${bin}, not your ${bin}; ` +
-          'to test yours, give --bin an absolute path, as in "maelstrom.sh test -w g-counter --bin PATH"\n';
+          'to test yours, give --bin an absolute path, as in "maelstrom.sh test -w g-counter --nemesis partition --bin PATH"\n';
         expect(shell(command, folderWithNode())).toEqual({
           ...shell(command, checkout),
           stderr: note + warning,
