@@ -39,6 +39,7 @@ export class DistantStore implements KeyValueStore {
     return this.#request(request, async () => {
       // A swap that changes nothing may act on the older state.
       const old = await this.stale?.read(key);
+      if (this.stale !== undefined && old === undefined && !create) return 'missing';
       if (old !== undefined && !isDeepStrictEqual(old, from)) return 'mismatch';
       if (old !== undefined && isDeepStrictEqual(from, to)) return 'ok';
       const outcome = await this.values.compareAndSwap(key, from, to, create);

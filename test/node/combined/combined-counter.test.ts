@@ -177,6 +177,15 @@ test('an add succeeds although the store keeps showing a stale vector until the 
   expect(await clock.run(second.read())).toBe(111);
 });
 
+test('an add succeeds although the store keeps showing that the shared key is missing until the node writes a barrier', async () => {
+  const { clock, store, first, second, reachable } = setUp();
+  reachable.clear();
+  await clock.run(second.add(10));
+  store.stale = await store.copyOf();
+  await clock.run(first.add(100));
+  expect(await clock.run(second.read())).toBe(110);
+});
+
 describe('the shared vector', () => {
   async function withTwoVersions() {
     const { clock, store } = setUp();
@@ -360,6 +369,20 @@ test('recovering from a lost reply to a compare-and-swap takes the same three re
     await clock.run(pass(3_600_000));
   }
 });
+
+test.each([
+  ['request', 'deaf'],
+  ['reply', 'mute'],
+] as const)(
+  'an add succeeds and counts once if the %s of the compare-and-swap that creates the shared key is lost',
+  async (_, fate) => {
+    const { clock, store, first, second } = setUp();
+    let swaps = 0;
+    store.behave = (request) => (request.startsWith('cas totals') && ++swaps === 1 ? fate : 'answer');
+    await clock.run(first.add(4));
+    expect(await clock.run(second.read())).toBe(4);
+  },
+);
 
 describe('after a restart', () => {
   test('a node accepts new adds, and its adds from before the restart still count once', async () => {
