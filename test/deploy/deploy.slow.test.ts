@@ -99,6 +99,16 @@ test('the systemd unit allows AF_NETLINK, which the server needs to list its net
   );
 });
 
+test.skipIf(!has('shellcheck'))(
+  `the backup script is a POSIX shell script without warnings from ShellCheck${skipped('shellcheck')}`,
+  () => {
+    expect(run('shellcheck', ['--shell=sh', '--severity=warning', 'deploy/backup.sh'])).toEqual({
+      status: 0,
+      said: '',
+    });
+  },
+);
+
 describe.skipIf(!has('systemd-analyze'))(`systemd-analyze${skipped('systemd-analyze')}`, () => {
   const unit = 'deploy/g-counter-server.service';
 

@@ -14,6 +14,8 @@ export interface Surroundings {
   readonly cwd?: string;
   /** The environment. By default it only has PATH, so that other variables of this machine cannot affect a test. */
   readonly env?: NodeJS.ProcessEnv;
+  /** The id of the user and of the group that the program runs as. Only root can choose another user. */
+  readonly user?: number | undefined;
   /** With 'pipe', the test can write to stdin. By default, stdin is empty. */
   readonly stdin?: 'ignore' | 'pipe';
   /** The maximum size of a file that the program writes, in blocks of 512 bytes. */
@@ -91,7 +93,7 @@ export class Program {
 
   constructor(program: string, args: readonly string[], surroundings: Surroundings = {}) {
     const { cwd, stdin = 'ignore', maxFileBlocks, maxOpenFiles, isGroup = false } = surroundings;
-    const { env = minimalEnv() } = surroundings;
+    const { env = minimalEnv(), user } = surroundings;
     const limits = Object.entries({ f: maxFileBlocks, n: maxOpenFiles }).map(([flag, limit]) =>
       limit === undefined ? '' : `ulimit -${flag} ${limit}; `,
     );
@@ -100,6 +102,8 @@ export class Program {
     this.child = spawn('/bin/sh', ['-c', `${limits.join('')}exec "$0" "$@"`, program, ...args], {
       cwd,
       env,
+      uid: user,
+      gid: user,
       stdio: [stdin, 'pipe', 'pipe'],
       detached: isGroup,
     });

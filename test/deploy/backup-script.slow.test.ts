@@ -1,0 +1,230 @@
+/** Runs deploy/backup.sh as a cron job, against real servers and against proxies that misbehave. */
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { createServer, type RequestListener } from 'node:http';
+import { createServer as createTcpServer } from 'node:net';
+import { dirname, join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { shellWord } from '../../src/common/runtime/quoting.ts';
+import { BackupJob, pathUnderCron } from '../support/docs/backup-job.ts';
+import { add, startPrivate, TOKEN, urlOf, valuesAt, WITH_TOKEN } from '../support/docs/terminal.ts';
+import { listen } from '../support/http/proxy.ts';
+import { type Exit, run, temporaryDirectory } from '../support/process/program.ts';
+import { startServer } from '../support/process/server-process.ts';
+import { freePort } from '../support/process/servers.ts';
+
+/** The long keys make the backup larger than the limit in the test of a failed write. */
+const COUNTS = {
+  likes: 3,
+  'views/tea': 40,
+  ...Object.fromEntries(['a', 'b', 'c', 'd', 'e'].map((letter) => [letter.repeat(200), 1])),
+};
+const BACKUP_NAME = /^counters-\d{8}T\d{6}Z\.backup$/;
+const SILENT_SUCCESS = { status: 0, stdout: '', stderr: '' };
+
+const server = await startPrivate();
+await add(server, COUNTS);
+const { body: BACKUP } = await server.get('/backup', WITH_TOKEN);
+
+const hasCurl = pathUnderCron('curl') !== '';
+const skipped = hasCurl ? '' : ' (skipped, because curl is not installed)';
+
+/** Starts a stand-in for a proxy, and resolves with its URL. */
+const proxy = async (respond: RequestListener): Promise<string> =>
+  `http://${await listen(createServer(respond))}`;
+
+/** Returns the path of the job's backup, which must be the only file in its folder. */
+function backupOf(job: BackupJob): string {
+  const names = readdirSync(job.folder);
+  expect(names).toEqual([expect.stringMatching(BACKUP_NAME)]);
+  return join(job.folder, ...names);
+}
+
+/** Restores a backup, and resolves with the values that a server reads from it. */
+async function valuesIn(backup: string): Promise<Record<string, number>> {
+  const dataDir = join(temporaryDirectory(), 'restored');
+  const restore = `bin/g-counter-server restore ${shellWord(dataDir)} < ${shellWord(backup)}`;
+  expect(await run('sh', ['-c', restore])).toMatchObject({ status: 0 });
+  return valuesAt(await startServer({ dataDir }));
+}
+
+/** Checks that a run fails for this reason, does not print the token, and neither adds nor changes a file. */
+async function expectFailure(
+  job: BackupJob,
+  reason: string | RegExp,
+  runJob = (): Promise<Exit> => job.run(),
+): Promise<void> {
+  job.write(join(job.folder, 'counters-20270102T030405Z.backup'), BACKUP);
+  const files = () => [job.files(), readdirSync(job.home), readdirSync(job.project)];
+  const before = files();
+  const { status, stdout, stderr } = await runJob();
+  expect(status).toBeGreaterThan(0);
+  expect(stdout).toBe('');
+  expect(stderr).toMatch(reason);
+  expect(stderr).not.toContain(TOKEN);
+  expect(files()).toEqual(before);
+}
+
+describe.skipIf(!hasCurl)(`a successful run of the backup script${skipped}`, () => {
+  test('prints nothing, and saves a file that restores the counts of a private server', async () => {
+    const job = new BackupJob(urlOf(server));
+    expect(await job.run()).toEqual(SILENT_SUCCESS);
+    expect(await valuesIn(backupOf(job))).toEqual(COUNTS);
+  });
+
+  test('saves a file that restores the counts of a server without a token', async () => {
+    const open = await startServer();
+    await open.increment('likes', 7);
+    const job = new BackupJob(urlOf(open));
+    job.edit({ token: '' });
+    expect(await job.run()).toEqual(SILENT_SUCCESS);
+    expect(await valuesIn(backupOf(job))).toEqual({ likes: 7 });
+  });
+
+  test('sends a token with quotes and other special characters unchanged', async () => {
+    const token = 'a"b\'c\\n$HOME`id`%s;@#*&0123456789';
+    const job = new BackupJob(urlOf(await startServer({ env: { TOKEN: token } })));
+    job.write(job.tokenFile, `${token}\n`);
+    expect(await job.run()).toEqual(SILENT_SUCCESS);
+    expect(await valuesIn(backupOf(job))).toEqual({});
+  });
+
+  test('keeps the earlier backups', async () => {
+    const job = new BackupJob(urlOf(server));
+    const earlier = 'counters-20200102T030405Z.backup';
+    job.write(join(job.folder, earlier), BACKUP);
+    expect(await job.run()).toEqual(SILENT_SUCCESS);
+    expect(Object.keys(job.files())).toHaveLength(2);
+    expect(job.files()[earlier]).toBe(BACKUP);
+  });
+
+  test('saves a file that other users cannot read', async () => {
+    const job = new BackupJob(urlOf(server));
+    await job.run();
+    expect(statSync(backupOf(job)).mode & 0o777).toBe(0o600);
+  });
+
+  test('downloads into a file that other users cannot read, and that does not have the name of a backup', async () => {
+    let during: unknown;
+    const job: BackupJob = new BackupJob(
+      await proxy((_, response) => {
+        during = readdirSync(job.folder).map((name) => [name, statSync(join(job.folder, name)).mode & 0o777]);
+        response.end(BACKUP);
+      }),
+    );
+    expect(await job.run()).toEqual(SILENT_SUCCESS);
+    expect(during).toEqual([[expect.stringMatching(/^unfinished\.\w+$/), 0o600]]);
+  });
+
+  test('needs only common tools, and has the token in the arguments of neither curl nor any other program', async () => {
+    const job = new BackupJob(urlOf(server));
+    const log = join(job.home, 'arguments');
+    for (const tool of ['curl', 'date', 'grep', 'head', 'mktemp', 'mv', 'rm', 'sync', 'tail'])
+      job.before(tool, `printf '%s\\n' "${tool} $*" >> ${shellWord(log)}`);
+    // The script finds no other programs. In some shells, printf and echo are programs too, so it has to do without them.
+    const command = `${pathUnderCron('bash')} --norc -c 'enable -n printf echo; . "$0"' ${shellWord(job.script)}`;
+    expect(await job.run({ env: { PATH: job.tools } }, command)).toEqual(SILENT_SUCCESS);
+    const calls = readFileSync(log, 'utf8');
+    expect(calls).toMatch(/^curl .*\/backup$/m);
+    expect(calls).not.toContain(TOKEN);
+  });
+
+  test('ignores a .curlrc that would print the token and put headers into the file', async () => {
+    const job = new BackupJob(urlOf(server));
+    job.write(join(job.home, '.curlrc'), 'verbose\ninclude\n');
+    expect(await job.run()).toEqual(SILENT_SUCCESS);
+    expect(await valuesIn(backupOf(job))).toEqual(COUNTS);
+  });
+});
+
+describe.skipIf(!hasCurl)(`the backup script fails, says why, and changes no file${skipped}`, () => {
+  test('if the token is wrong', async () => {
+    const job = new BackupJob(urlOf(server));
+    job.write(job.tokenFile, `${TOKEN}-wrong\n`);
+    await expectFailure(job, '401');
+  });
+
+  test('if the server has stopped', async () => {
+    // The port is reserved, so that the server of another test cannot take it after the stop.
+    const stopped = await startPrivate('--port', String(await freePort()));
+    const job = new BackupJob(urlOf(stopped));
+    await stopped.kill('SIGTERM');
+    await expectFailure(job, /connect/i);
+  });
+
+  test('if the server sends nothing for a long time', async () => {
+    // This proxy gives up much later than the shortened timeout, so that a script without a timeout does not hang.
+    const job = new BackupJob(await proxy((request) => request.socket.setTimeout(60_000)));
+    job.before('curl', 'for each; do shift; [ "$each" != 600 ] || each=1; set -- "$@" "$each"; done');
+    await expectFailure(job, 'too slow');
+  });
+
+  test('if the folder is missing', async () => {
+    const job = new BackupJob(urlOf(server));
+    job.edit({ folder: shellWord(join(job.folder, 'not-mounted')) });
+    await expectFailure(job, 'not-mounted');
+  });
+
+  test.each(['', '.', 'tmp', "'my backups'"])('if folder=%s is not an absolute path', async (folder) => {
+    const job = new BackupJob(urlOf(server));
+    job.edit({ folder });
+    await expectFailure(job, 'set folder to an absolute path', () => job.run({ cwd: dirname(job.folder) }));
+  });
+
+  test.each([
+    ['by hand in the folder of the token', 'project'],
+    ['by cron', 'home'],
+  ] as const)('if the path of the token is relative, and the script is started %s', async (_, folder) => {
+    const job = new BackupJob(urlOf(server));
+    job.edit({ token: '$(head -n 1 token)' });
+    await expectFailure(job, /token.*No such file/, () => job.run({ cwd: job[folder] }));
+  });
+
+  test('if a setting uses a variable that is not set, instead of saving the backup in another folder', async () => {
+    const job = new BackupJob(urlOf(server));
+    job.edit({ folder: `${shellWord(job.folder)}/$SERVER_NAME` });
+    await expectFailure(job, 'SERVER_NAME');
+  });
+
+  test('if a proxy redirects the request, even to a backup', async () => {
+    const url = await proxy((request, response) => {
+      if (request.url === '/backup') response.writeHead(302, { location: '/moved' }).end();
+      else response.end(BACKUP);
+    });
+    await expectFailure(new BackupJob(url), 'redirects');
+  });
+
+  test.each([
+    ['a login page', '<!doctype html>\n<title>Log in</title>\n'],
+    ['the JSON of another service', '{"backup":{"state":"started"}}\n'],
+    ['a backup that is followed by an error page', `${BACKUP}<html>Bad Gateway</html>\n`],
+  ])('if a proxy sends %s with status 200', async (_, body) => {
+    const url = await proxy((_request, response) => response.end(body));
+    await expectFailure(new BackupJob(url), 'did not send a complete backup');
+  });
+
+  test.each([
+    ['before its first byte', 0],
+    ['inside a record', 100],
+    ['before its last record', BACKUP.lastIndexOf('\n', BACKUP.length - 2) + 1],
+    ['inside its last record', BACKUP.length - 2],
+    ['before its last byte', BACKUP.length - 1],
+  ])('if the download is cut off %s, and curl exits with 0', async (_, length) => {
+    // A response without a length ends when the connection closes, so curl cannot notice that a part is missing.
+    const response = `HTTP/1.0 200 OK\r\n\r\n${BACKUP.slice(0, length)}`;
+    const cutting = createTcpServer((socket) => socket.once('data', () => socket.end(response)));
+    await expectFailure(new BackupJob(`http://${await listen(cutting)}`), 'did not send a complete backup');
+  });
+
+  test('if only a part of the file can be written', async () => {
+    const job = new BackupJob(urlOf(server));
+    // If SIGXFSZ is ignored, a write beyond the limit fails with an error, as it does on a full disk.
+    job.before('curl', "trap '' XFSZ; ulimit -f 1");
+    await expectFailure(job, /writ/i);
+  });
+
+  test('if the file cannot be synced to the disk', async () => {
+    const job = new BackupJob(urlOf(server));
+    job.before('sync', 'echo "sync: Input/output error" >&2; exit 1');
+    await expectFailure(job, 'Input/output error');
+  });
+});
