@@ -23,7 +23,7 @@ export type EtcdRelease = (typeof ETCD_RELEASES)[number];
 
 /**
  * The releases that the current server is compared with, for single requests and for sequences of requests. The last
- * twenty-nine are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.23.
+ * thirty are 0.2.0, 0.3.0, 0.4.0, 0.5.0, 1.0.0, and 1.1.0 to 1.1.24.
  */
 export const ORACLES = [
   'ee53c80',
@@ -56,6 +56,7 @@ export const ORACLES = [
   'cb80cb0f',
   '10ea5929',
   'db2f3d44',
+  'de0ae6e4',
 ] as const;
 
 export type Oracle = (typeof ORACLES)[number];
