@@ -182,7 +182,10 @@ test('an add succeeds although the store keeps showing that the shared key is mi
   reachable.clear();
   await clock.run(second.add(10));
   store.stale = await store.copyOf();
+  const startedMs = clock.nowMs();
   await clock.run(first.add(100));
+  // The add needs a refused swap, a stale read, a barrier, a read and a swap.
+  expect(clock.nowMs() - startedMs).toBeLessThan(6 * ROUND_TRIP_MS);
   expect(await clock.run(second.read())).toBe(110);
 });
 
