@@ -120,7 +120,8 @@ describe.skipIf(!hasCurl)(`a successful run of the backup script${skipped}`, () 
     const log = join(job.home, 'arguments');
     for (const tool of ['curl', 'date', 'grep', 'head', 'mktemp', 'mv', 'rm', 'sync', 'tail'])
       job.before(tool, `printf '%s\\n' "${tool} $*" >> ${shellWord(log)}`);
-    // The script finds no other programs. In some shells, printf and echo are programs too, so it has to do without them.
+    // PATH has only the tools above. Some shells run printf and echo as programs, whose arguments other users can see,
+    // so this bash disables both builtins, and the run fails if it uses either one.
     const command = `${pathUnderCron('bash')} --norc -c 'enable -n printf echo; . "$0"' ${shellWord(job.script)}`;
     expect(await job.run({ env: { PATH: job.tools } }, command)).toEqual(SILENT_SUCCESS);
     const calls = readFileSync(log, 'utf8');
@@ -152,8 +153,9 @@ describe.skipIf(!hasCurl)(`the backup script fails, says why, and changes no fil
   });
 
   test('if the server sends nothing for a long time', async () => {
-    // This proxy gives up much later than the shortened timeout, so that a script without a timeout does not hang.
+    // This proxy gives up much later than curl should, so that a script without a timeout does not hang.
     const job = new BackupJob(await proxy((request) => request.socket.setTimeout(60_000)));
+    // The loop replaces the argument 600 with 1, so that curl waits for a second instead of ten minutes.
     job.before('curl', 'for each; do shift; [ "$each" != 600 ] || each=1; set -- "$@" "$each"; done');
     await expectFailure(job, 'too slow');
   });

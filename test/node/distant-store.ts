@@ -37,7 +37,7 @@ export class DistantStore implements KeyValueStore {
   compareAndSwap(key: string, from: unknown, to: unknown, create: boolean): Promise<SwapOutcome> {
     const request = `cas ${key} ${JSON.stringify(from)} ${JSON.stringify(to)}`;
     return this.#request(request, async () => {
-      // A swap that changes nothing may act on the older state.
+      // A swap that changes nothing may act on the older state, in which the key can also be missing.
       const old = await this.stale?.read(key);
       if (this.stale !== undefined && old === undefined && !create) return 'missing';
       if (old !== undefined && !isDeepStrictEqual(old, from)) return 'mismatch';
