@@ -38,7 +38,7 @@ const MANY_DIGITS = /[\d.]{17}|[eE]-\d{3}/;
 /** Some editors and shells, mainly on Windows, write this character at the start of a file. */
 const BYTE_ORDER_MARK = '\ufeff';
 
-export const withoutMark = (text: string): string =>
+const withoutMark = (text: string): string =>
   text.startsWith(BYTE_ORDER_MARK) ? text.slice(BYTE_ORDER_MARK.length) : text;
 
 /** True for JSON objects only, not for arrays or null. */

@@ -8,9 +8,7 @@
 import type { IncomingMessage } from 'node:http';
 import { MAX_MESSAGE_BYTES } from '../cluster/net/http-transport.ts';
 import { ByteCollector } from '../../common/runtime/byte-collector.ts';
-import { DecodeError } from '../../common/runtime/decode.ts';
 import { parseJson } from '../../common/runtime/json.ts';
-import { utf8Text } from '../../common/runtime/utf8.ts';
 import { ApiError } from '../store/api-error.ts';
 import { OVERLOADED } from './errors.ts';
 import { fieldsIn } from './fields.ts';
@@ -48,13 +46,14 @@ export const readBody = (
 export const decodeBody = (request: IncomingMessage, bytes: Buffer, schema: Schema): unknown =>
   isOfType(FORM_TYPE, request) ? fieldsOfForm(bytes, schema) : jsonFrom(bytes);
 
+const UTF8 = new TextDecoder('utf-8', { fatal: true });
+
 function jsonFrom(bytes: Buffer): unknown {
   if (bytes.length === 0) return {};
   try {
-    return parseJson(utf8Text(bytes));
-  } catch (error) {
-    const reason = error instanceof DecodeError ? error.message : 'is not JSON in UTF-8';
-    throw new ApiError('invalid_json', `the body ${reason}`);
+    return parseJson(UTF8.decode(bytes));
+  } catch {
+    throw new ApiError('invalid_json', 'the body is not JSON in UTF-8');
   }
 }
 

@@ -6,7 +6,7 @@ import { DecodeError } from '../../common/runtime/decode.ts';
 import { COLUMNS } from '../../common/runtime/fold.ts';
 import { printable } from '../../common/runtime/quoting.ts';
 import { stderrLog, systemClock } from '../../common/runtime/system.ts';
-import { utf8Text } from '../../common/runtime/utf8.ts';
+import { fileText } from '../../common/runtime/file-text.ts';
 import { type ConversationOptions, isReply } from '../replay/conversation.ts';
 import { isService } from '../hosts/addresses.ts';
 import { processHosts } from '../hosts/process-host.ts';
@@ -159,10 +159,10 @@ const complain = (text: string): void => stderrLog(`g-counter-workbench: ${text}
 
 function fixtureFrom(file: string): Fixture {
   try {
-    return parseFixture(utf8Text(readFileSync(file)));
+    return parseFixture(fileText(readFileSync(file)));
   } catch (error) {
-    if (error instanceof FixtureError || error instanceof DecodeError)
-      throw new UsageError(`${file} is not a fixture: ${error.message}`);
+    if (error instanceof DecodeError) throw new UsageError(`${file} ${error.message}`);
+    if (error instanceof FixtureError) throw new UsageError(`${file} is not a fixture: ${error.message}`);
     if (error instanceof Error && 'code' in error)
       throw new UsageError(`${file} cannot be read: ${error.message}`);
     throw error;

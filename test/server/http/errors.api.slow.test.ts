@@ -155,11 +155,11 @@ describe('a request body', () => {
   });
 
   test.each(['fffe', 'feff'])(
-    'with the UTF-16 byte order mark %s gets an error that names the encoding',
+    'with the UTF-16 byte order mark %s is refused with an error that asks for UTF-8',
     async (mark) => {
       const body = Buffer.concat([Buffer.from(mark, 'hex'), Buffer.from('{"amount":1}', 'utf16le')]);
       const { body: answer } = await server.ask('POST', '/counter/incr/k', json, body);
-      expect(answer).toContain('the body begins with the byte-order mark of UTF-16, not UTF-8');
+      expect(answer).toContain('the body is not JSON in UTF-8');
     },
   );
 

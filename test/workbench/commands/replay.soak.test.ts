@@ -54,15 +54,17 @@ test('a node that exits at startup fails, even if the fixture expects no message
   expect(stdout).toContain('received the node exited with status 3\nThe end of its stderr:\n  why\n');
 });
 
-test('a fixture may begin with a UTF-8 byte order mark, but a fixture in UTF-16 is refused', async () => {
+test('a fixture may be in UTF-8 or UTF-16 with a byte order mark, but a fixture in Latin-1 is refused', async () => {
   const marked = join(workbenches.path, 'marked.jsonl');
   const challenge = readFileSync(fixture('challenge.jsonl'), 'utf8').replaceAll(/^#.*\n|^\n/gm, '');
-  writeFileSync(marked, `\ufeff${challenge}`);
-  const { status, stdout } = await workbenches.run(['replay', marked, '--', '--store', 'memory']);
-  expect([status, stdout]).toEqual([0, `${marked}: as expected, all 8 messages\n`]);
-  writeFileSync(marked, `\ufeff${challenge}`, 'utf16le');
+  for (const encoding of ['utf8', 'utf16le'] as const) {
+    writeFileSync(marked, `\ufeff${challenge}`, encoding);
+    const { status, stdout } = await workbenches.run(['replay', marked, '--', '--store', 'memory']);
+    expect([status, stdout]).toEqual([0, `${marked}: as expected, all 8 messages\n`]);
+  }
+  writeFileSync(marked, `# thé\n${challenge}`, 'latin1');
   expect((await workbenches.run(['replay', marked])).stderr).toContain(
-    'is not a fixture: begins with the byte-order mark of UTF-16, not UTF-8',
+    `${marked} is not UTF-8: save it as UTF-8`,
   );
 });
 
