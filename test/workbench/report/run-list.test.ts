@@ -1,4 +1,6 @@
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { parseJson } from '../../../src/common/runtime/json.ts';
 import { runListPage, type StoredRun } from '../../../src/workbench/report/run-list.ts';
 import { add, inputOf, read, unanswered } from '../../support/workbench/report-runs.ts';
 
@@ -88,6 +90,12 @@ test('a run that never started shows its reason in the place of its figures', ()
 test('a run shows the command of its program, quoted and escaped', () => {
   const { results } = inputOf([], {}, {}, { program: ['test/mutants/mutant', 'no-barrier', '<b>'] });
   expect(listed(results)).toContain('<code>test/mutants/mutant no-barrier &#39;&lt;b&gt;&#39;</code>');
+});
+
+test('the results that 0.1.0 has written are listed with their verdict and their number of operations', () => {
+  const page = listed(parseJson(readFileSync('test/fixtures/stored/results-0.1.0.json', 'utf8')));
+  expect(verdicts(page)).toEqual(['–', 'VALID']);
+  expect(cells(page)).toContain('16');
 });
 
 test('results in the older format, which has a single verdict, are listed with that verdict', () => {
