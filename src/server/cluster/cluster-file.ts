@@ -4,8 +4,7 @@
  * The file contains `{"peers": […], "decisions": {…}}`, where `decisions` holds the removals by node id. `peers` first
  * lists the addresses to contact at the next start, as strings. Then it has `{"address", "node_id"}` objects that say
  * who answered at each address. If an address has several objects, the last names the server that answered there most
- * recently, and the others name the peers that it displaced. The objects share the list with the strings because
- * versions up to 0.2.0 skip them there, but would ignore a file with a third top-level field.
+ * recently, and the others name the peers that it displaced.
  *
  * Each write replaces the file atomically. The file holds no counts, so a failed write does not stop the server. The
  * failure is logged, and the promise of the write rejects.

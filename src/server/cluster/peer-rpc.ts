@@ -44,8 +44,8 @@ export class RpcError extends Error {}
 export class UntrustedPeerError extends RpcError {}
 
 /**
- * Part of the error message for a request that is signed with an unknown key. Servers of all versions look for these
- * words in a 403 response, so they must not change.
+ * Part of the error message for a request that is signed with an unknown key. Peers look for these words in a
+ * 403 response, so a change would break a rolling upgrade.
  */
 export const UNKNOWN_KEY = 'with a key of this cluster';
 

@@ -9,9 +9,9 @@
  * of this server's increments when it has merged everything in a comparison, and has acknowledged every update since.
  * Updates do not carry the totals that this server merges from clients and other peers. Only comparisons pass those on.
  *
- * A peer acknowledges an update even if it cannot merge all of it, for example because of `--max-counters`. It cannot
- * refuse the update, because older versions would then repeat that update forever. So the peer sends a `dropped` request
- * before the acknowledgment, and its acknowledgments prove nothing until the next complete comparison.
+ * A peer acknowledges an update even if it cannot merge all of it, for example because of `--max-counters`. If it
+ * refused the update, the sender would repeat that update forever, and send no later changes. So the peer sends a
+ * `dropped` request before the acknowledgment, and its acknowledgments prove nothing until the next complete comparison.
  */
 import { ownPartsOf, type Totals } from '../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
@@ -90,9 +90,8 @@ export class Replication {
   }
 
   /**
-   * The digest of all counters, or `NO_DIGEST` until the first comparison has built the index. The digest of a partly
-   * built index could equal that of a peer whose disk was rolled back, and versions up to 0.5.0 take an equal digest for
-   * a confirmation of their replica id.
+   * The digest of all counters, or `NO_DIGEST` until the first comparison has built the index. Two servers whose indexes
+   * are not built yet would otherwise report equal digests, and both would compare everything at once.
    */
   get digest(): string {
     return this.#index.isComplete ? this.#index.tree.root : NO_DIGEST;
@@ -176,8 +175,8 @@ export class Replication {
 
   /**
    * Handles the digest that a peer has reported. If it differs, compares with the peer, unless the last comparison is too
-   * recent. An equal digest only counts after a complete comparison, because versions up to 0.5.0 report the digest of a
-   * partly built index until then. That comparison is cheap if the counters really are equal.
+   * recent. An equal digest only counts after a complete comparison, because only a comparison waits for the peer's pending
+   * writes and confirms a replica id. That comparison is cheap if the counters really are equal.
    */
   compareWith(member: Member, digest: string): void {
     const link = this.#links.get(member);
@@ -198,7 +197,7 @@ export class Replication {
       ({ member }) => member.process?.bootId === from.process?.bootId,
     );
     if (body.type === 'update') {
-      // If the request fails, as it does at an older version, the sender finds out at its next comparison.
+      // If the request fails, the sender finds out at its next comparison.
       if (!(await this.#options.replica.merge(body.totals)))
         await this.#options.ask(from, { type: 'dropped' }, PING_TIMEOUT_MS).catch(() => {});
       return { type: 'done' };

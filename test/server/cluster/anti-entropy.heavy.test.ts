@@ -326,30 +326,13 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
     expect(received.isAllReceived).toBe(false);
   });
 
-  test.each([1, 1000])(
-    'is not reported as received from a version that leaves it out, if this server has %i of its totals',
-    async (totals) => {
-      const { a, b } = pairOf();
-      a.replica.restore('large', oversized(totals));
-      b.replica.restore('large', oversized(1001));
-      const { isAllReceived } = await a.antiEntropy.runAndCheck(async (body) => {
-        if (body.type === 'slice') throw new Error('there is no such request');
-        const response = await b.answer(body);
-        if (!('totals' in response)) return response;
-        return { ...response, totals: new Map([...response.totals].filter(([each]) => each !== 'large')) };
-      });
-      expect(isAllReceived).toBe(false);
-    },
-  );
-
-  test('is fetched from an older version with the totals under random replica ids first, and the rest follows when its holder initiates an exchange', async () => {
+  test('arrives whole when its holder initiates an exchange, after the requests for its slices have failed', async () => {
     const pair = pairOf();
-    pair.b.replica.restore('large', new Map([...oversized(5000), ['node-3~k3f9qz', 60]]));
+    pair.b.replica.restore('large', oversized(5000));
     const ask = overText(pair.b, () => {});
     await pair.a.antiEntropy.run((body) =>
-      body.type === 'slice' ? Promise.reject(new Error('there is no such request')) : ask(body),
+      body.type === 'slice' ? Promise.reject(new Interrupted()) : ask(body),
     );
-    expect(pair.a.replica.contents()['large']?.['node-3~k3f9qz']).toBe(60);
     await pair.run(true);
     expectEqual(pair);
     expect(pair.longest).toBeLessThan(MAX_MESSAGE_BYTES);
@@ -460,15 +443,6 @@ describe('when most counters differ', () => {
       expect(pair.bodies.filter(({ type }) => type === 'exchange')).toEqual([]);
     },
   );
-
-  test('the exchange falls back to comparing leaf by leaf if the peer is too old to support list requests', async () => {
-    const { a, b } = differing();
-    const ask = overText(b, () => {});
-    await a.antiEntropy.run((body) =>
-      body.type === 'list' ? Promise.reject(new Error('there is no such request')) : ask(body),
-    );
-    expect(a.index.tree.root).toBe(b.index.tree.root);
-  });
 
   test('counters that are created or incremented during an exchange are on both sides after the next exchange', async () => {
     const { a, b } = differing();

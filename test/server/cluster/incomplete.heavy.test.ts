@@ -35,65 +35,68 @@ async function pair(onFailure?: (problem: string) => void) {
 }
 
 describe.each([
-  ['this version', false],
-  ['a version that only sends the first slice of a counter', true],
-])('with a counter that is too large for one message, and a peer of %s,', (_, isOld) => {
-  async function withLargeCounter(otherCounters = 0) {
-    const world = await pair();
-    const { a, b, give, fill, count, pass, requests } = world;
-    requests.isRejected = ({ body }) => isOld && body.type === 'slice';
-    for (const host of [a, b]) await give(host, ['k'], MANY_TOTALS);
-    await fill(a, otherCounters);
-    await count(a);
-    await pass(7000);
-    return world;
-  }
+  ['succeed', false],
+  ['fail', true],
+])(
+  'with a counter that is too large for one message, and requests for its slices that %s,',
+  (_, areSlicesLost) => {
+    async function withLargeCounter(otherCounters = 0) {
+      const world = await pair();
+      const { a, b, give, fill, count, pass, requests } = world;
+      requests.isRejected = ({ body }) => areSlicesLost && body.type === 'slice';
+      for (const host of [a, b]) await give(host, ['k'], MANY_TOTALS);
+      await fill(a, otherCounters);
+      await count(a);
+      await pass(7000);
+      return world;
+    }
 
-  // Among equal counters, the servers compare leaf by leaf. Otherwise they exchange whole pages.
-  test.each([0, 10])('a rollback loses no increment among %i equal counters', async (otherCounters) => {
-    const { a, b, count, pass, valueAt, startAndCount } = await withLargeCounter(otherCounters);
-    const snapshot = a.disk.snapshot();
-    await count(a);
-    await pass(100);
-    a.kill();
-    a.disk = snapshot;
-    await startAndCount(a);
-    await pass(10_000);
-    expect([valueAt(a), valueAt(b)]).toEqual([1003, 1003]);
-  });
+    // Among equal counters, the servers compare leaf by leaf. Otherwise they exchange whole pages.
+    test.each([0, 10])('a rollback loses no increment among %i equal counters', async (otherCounters) => {
+      const { a, b, count, pass, valueAt, startAndCount } = await withLargeCounter(otherCounters);
+      const snapshot = a.disk.snapshot();
+      await count(a);
+      await pass(100);
+      a.kill();
+      a.disk = snapshot;
+      await startAndCount(a);
+      await pass(10_000);
+      expect([valueAt(a), valueAt(b)]).toEqual([1003, 1003]);
+    });
 
-  test('a server keeps its replica id if only other counters have changed while it was down', async () => {
-    const { a, b, count, started } = await withLargeCounter();
-    const { replicaId } = a.disk;
-    a.kill();
-    await count(b, 'other');
-    expect((await started(a)).disk.replicaId).toBe(replicaId);
-  });
+    test('a server keeps its replica id if only other counters have changed while it was down', async () => {
+      const { a, b, count, started } = await withLargeCounter();
+      const { replicaId } = a.disk;
+      a.kill();
+      await count(b, 'other');
+      expect((await started(a)).disk.replicaId).toBe(replicaId);
+    });
 
-  test(`a server ${isOld ? 'takes a new' : 'keeps its'} replica id if that counter has changed while it was down`, async () => {
-    const { a, b, count, started, logs } = await withLargeCounter();
-    const { replicaId } = a.disk;
-    a.kill();
-    await count(b);
-    logs.length = 0;
-    expect((await started(a)).disk.replicaId === replicaId).toBe(!isOld);
-    const reasons = logs.flatMap((line) => /now counts as .*?: (.*)/.exec(line)?.[1] ?? []);
-    const reason =
-      'the comparison of counters with b was incomplete, so the server cannot rule out that its disk was rolled back';
-    expect(reasons).toEqual(isOld ? [reason] : []);
-  });
+    test(`a server ${areSlicesLost ? 'takes a new' : 'keeps its'} replica id if that counter has changed while it was down`, async () => {
+      const { a, b, count, started, logs } = await withLargeCounter();
+      const { replicaId } = a.disk;
+      a.kill();
+      await count(b);
+      logs.length = 0;
+      expect((await started(a)).disk.replicaId === replicaId).toBe(!areSlicesLost);
+      const reasons = logs.flatMap((line) => /now counts as .*?: (.*)/.exec(line)?.[1] ?? []);
+      const reason =
+        'the comparison of counters with b was incomplete, so the server cannot rule out that its disk was rolled back';
+      expect(reasons).toEqual(areSlicesLost ? [reason] : []);
+    });
 
-  test(`removing the peer ${isOld ? 'warns that it has not fetched' : 'fetches'} all totals`, async () => {
-    const { a, b, give, run, valueAt, requests, logs } = await pair();
-    // The peer cannot send its totals by itself.
-    requests.isRejected = ({ from, body }) =>
-      from.id === 'b' ? body.type === 'compare' : isOld && body.type === 'slice';
-    await give(b, ['k'], MANY_TOTALS);
-    await run(a.peer?.cluster.remove(addressOfNode('b')));
-    expect(valueAt(a) === 1000).toBe(!isOld);
-    expect(logs.some((line) => line.startsWith('b was removed, but'))).toBe(isOld);
-  });
-});
+    test(`removing the peer ${areSlicesLost ? 'warns that it has not fetched' : 'fetches'} all totals`, async () => {
+      const { a, b, give, run, valueAt, requests, logs } = await pair();
+      // The peer cannot send its totals by itself.
+      requests.isRejected = ({ from, body }) =>
+        from.id === 'b' ? body.type === 'compare' : areSlicesLost && body.type === 'slice';
+      await give(b, ['k'], MANY_TOTALS);
+      await run(a.peer?.cluster.remove(addressOfNode('b')));
+      expect(valueAt(a) === 1000).toBe(!areSlicesLost);
+      expect(logs.some((line) => line.startsWith('b was removed, but'))).toBe(areSlicesLost);
+    });
+  },
+);
 
 describe('a server whose disk was rolled back loses no increment', () => {
   test('if its snapshot is empty, and its peer has restarted and reports the digest of an empty Merkle tree', async () => {
@@ -216,7 +219,7 @@ describe('a removed server does not log that it can be stopped', () => {
 
   test('if it learns during its handover that the receiver has been removed, and the receiver does not say so', async () => {
     const { a, b, count, pass, requests, logs } = await pair();
-    // Server a never learns of its removal, so it responds like a removed server of an older version.
+    // Server a never learns of its removal, so it responds as if it were still a member.
     requests.isRejected = ({ body }, to) => to === 'a' && body.type === 'gossip' && body.removals.has('a');
     a.disk.fault = 'hung';
     await count(b);
@@ -272,11 +275,10 @@ test('removing a server warns if its disk has not finished an increment that it 
   expect(logs.filter((line) => line.startsWith('b was removed, but'))).toHaveLength(1);
 });
 
-test('a server waits for a slow disk before it responds to its removal, because older versions fetch its counts at once', async () => {
+test('removing a server fetches an increment that its slow disk is still writing', async () => {
   const { a, b, run, pass, valueAt, requests } = await pair();
-  // Older versions send no empty update before they fetch. The removed server cannot send its totals by itself either.
-  requests.isRejected = ({ from, body }) =>
-    body.type === 'update' || (from.id === 'b' && body.type === 'compare');
+  // The removed server cannot send its totals by itself.
+  requests.isRejected = ({ from, body }) => from.id === 'b' && ['update', 'compare'].includes(body.type);
   b.disk.fault = 'hung';
   const counted = b.request(({ store }) => store.increment([{ key: 'k', amount: 1 }]));
   const removed = a.peer?.cluster.remove('b');

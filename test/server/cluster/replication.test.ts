@@ -62,7 +62,7 @@ describe('digests', () => {
     expect(asked).toEqual([]);
   });
 
-  test('an equal digest does not confirm a replica id, because an older peer may not have built its index', async () => {
+  test('an equal digest does not confirm a replica id before a comparison has succeeded', async () => {
     const { peer, replication, network, pass, join } = setUp();
     network.intercept = () => REFUSED;
     await join();
@@ -185,7 +185,7 @@ describe('a peer may lack counts', () => {
     },
   );
 
-  test('if it refuses a counter in a comparison, even if it does not report that, like an older version', async () => {
+  test('if it refuses a counter in a comparison, even if it does not report that', async () => {
     const { replica, other, peer, replication, join } = setUp();
     replica.add('likes');
     other.replica.maxCounters = 0;
