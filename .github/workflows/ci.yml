@@ -60,7 +60,7 @@ jobs:
   # Together, these are `npm run test:full`. `.ci/run` reads the version of Node.js from this job.
   suite:
     runs-on: ubuntu-latest
-    # With TEST_SCALE=1, the suite `soak` takes about 30 minutes on two busy cores.
+    # The longest job is the suite `soak` with TEST_SCALE=1.
     timeout-minutes: 90
     strategy:
       fail-fast: false
@@ -69,7 +69,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          # Tests build earlier releases.
+          # Tests build the last release from the history.
           fetch-depth: 0
       - uses: actions/setup-node@v7
         with:
@@ -92,7 +92,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          # Tests build earlier releases.
+          # Tests build the last release from the history.
           fetch-depth: 0
       - uses: actions/setup-node@v7
         with:

@@ -1,13 +1,13 @@
 /**
  * Measures the throughput of each kind of request while all kinds arrive together, for the current server and the last
- * releases: `npm run bench -- mixed [ROUNDS]`. It then measures how long `GET /` takes under ten times that load, and
+ * release: `npm run bench -- mixed [ROUNDS]`. It then measures how long `GET /` takes under ten times that load, and
  * how long the slowest client waits for its first response when thousands reconnect at once, as they do after a
  * restart.
  */
 import { setTimeout as pass } from 'node:timers/promises';
 import { Connection, exchangeBytes, requestText } from '../support/http/connection.ts';
+import { serverOf } from '../support/process/last-release.ts';
 import { finish } from '../support/process/program.ts';
-import { launcherOf, ORACLES } from '../support/process/releases.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { batch, fill } from './counters.ts';
 import { inTurns, median, print, ratios, round } from './measure.ts';
@@ -59,7 +59,7 @@ async function reconnect({ port }: ServerProcess): Promise<number> {
   const startMs = performance.now();
   let unanswered = RECONNECTING_CLIENTS;
   let slowestMs = 0;
-  // The load has a time limit, because some releases would starve a few clients for as long as it lasts.
+  // The load has a time limit, so that the benchmark ends even if a server starves a few clients.
   const isOver = (): boolean => unanswered === 0 || performance.now() > startMs + 2 * DURATION_MS;
   const connect = async (): Promise<Connection> => {
     const connection = await Connection.open(port);
@@ -67,7 +67,7 @@ async function reconnect({ port }: ServerProcess): Promise<number> {
     return connection;
   };
   const client = async (): Promise<void> => {
-    // An earlier release can drop a connection in the burst. Its client then tries once more.
+    // A connection can be dropped in the burst. Its client then tries once more.
     const connection = await connect().catch(connect);
     slowestMs = performance.now() - startMs;
     unanswered--;
@@ -78,17 +78,15 @@ async function reconnect({ port }: ServerProcess): Promise<number> {
   return slowestMs;
 }
 
-/** Prints the median of the current server's figures, and its ratio to each release. */
-function compare(name: string, unit: string, [own = [], ...others]: readonly (readonly number[])[]): void {
-  const shares = others.map((other, n) => `${median(ratios(own, other)).toFixed(2)} of ${ORACLES[n]}`);
-  print(name, `${round(median(own))}${unit}, ${shares.join(', ')}`);
+/** Prints the median of the current server's figures, and its ratio to the last release. */
+function compare(name: string, unit: string, [own = [], last = []]: readonly (readonly number[])[]): void {
+  print(name, `${round(median(own))}${unit}, ${median(ratios(own, last)).toFixed(2)} of the last release`);
 }
 
 async function main(rounds = '5'): Promise<void> {
   const args = ['--count-views', 'v'];
   const today = await startServer({ args });
-  const servers = [today];
-  for (const release of ORACLES) servers.push(await startServer({ args, launcher: launcherOf(release) }));
+  const servers = [today, await startServer({ args, ...serverOf('last') })];
   for (const server of servers) await fill(server, 1000);
   const measures = servers.map((server) => () => mixed(server, 1));
   const results = await inTurns(Number(rounds), measures);

@@ -2,8 +2,8 @@
  * Decides how much work a randomized test does.
  *
  * `TEST_SCALE` reduces the work of the long randomized tests to a fraction, such as 0.1, so that CI can check every
- * commit quickly. It only changes the number of seeds, rounds, generated cases and earlier releases, and the amount of
- * load. Every claim is still tested.
+ * commit quickly. It only changes the number of seeds, rounds and generated cases, and the amount of load.
+ * Every claim is still tested.
  *
  * A test file of another suite can run again with larger amounts in the suite `soak`. For example, `json.soak.test.ts`
  * imports `json.test.ts`. Use this only if the short run has a purpose of its own, such as covering every version of
@@ -28,13 +28,6 @@ export function scaledSample<T>(all: readonly T[], least = 1): T[] {
   const chosen = new Set(shuffled(streams(1)('sample'), [...all.keys()]).slice(0, scaled(all.length, least)));
   return all.filter((_, index) => chosen.has(index));
 }
-
-/**
- * Returns the releases that a slow test runs with, given from oldest to newest. With `TEST_SCALE`, returns only the
- * newest two, so that the test does not take longer with each release.
- */
-export const scaledReleases = <T>(releases: readonly T[]): readonly T[] =>
-  isScaled ? releases.slice(-2) : releases;
 
 /** Returns the scaled `counts.soak` in the suite `soak`, and `counts.test` in every other suite. */
 export const bySuite = (counts: { readonly test: number; readonly soak: number }): number =>

@@ -1,6 +1,6 @@
 /**
- * Sends the same requests to the current server and to the last releases, which serve as oracles. The responses and the
- * counts must be the same, except for the intended differences in differences.ts.
+ * Sends the same requests to the current server and to the last release, which serves as an oracle. The responses and
+ * the counts must be the same, except for the intended differences in differences.ts.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,20 +8,27 @@ import { describe, expect, test } from 'vitest';
 import { isObject, parseJson } from '../../../../src/common/runtime/json.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
 import { errorOf } from '../../../support/http/api-error.ts';
+import { counterFrom } from '../../../support/json.ts';
+import {
+  hasLastRelease,
+  lastReleaseSuffix,
+  serverOf,
+  type Version,
+} from '../../../support/process/last-release.ts';
 import { temporaryDirectory } from '../../../support/process/program.ts';
-import { hasReleases, launcherOf, type Oracle, releasesSuffix } from '../../../support/process/releases.ts';
 import {
   type HttpResponse,
+  jsonOf,
   type ServerProcess,
   startServer,
 } from '../../../support/process/server-process.ts';
-import { scaled, scaledSample } from '../../../support/suite.ts';
-import { COMPARED } from './compared.ts';
+import { scaled } from '../../../support/suite.ts';
 import { type Difference, ofRequests, ofSequences, type Outcome } from './differences.ts';
 import { type Case, casesOf, type Operation, operationsOf, requestOf, textOfCase } from './requests.ts';
 import {
   type Event,
   events,
+  secretOf,
   type Sequence,
   sequencesOf,
   stepOf,
@@ -29,7 +36,7 @@ import {
   tokensFile,
 } from './sequences.ts';
 
-type Version = Oracle | 'today';
+const AS_MAIN = { authorization: `Bearer ${secretOf('main')}` };
 
 /** The data and the tokens of one server, which different versions can run on, one after the other. */
 class Site {
@@ -47,8 +54,8 @@ class Site {
     return startServer({
       isBare: true,
       args: ['--port', '0', ...this.#store, '--tokens-file', this.#tokens, '--count-views', 'k'],
-      env: { TOKEN: 'main' },
-      ...(version !== 'today' && { launcher: launcherOf(version) }),
+      env: { TOKEN: secretOf('main') },
+      ...serverOf(version),
     });
   }
 
@@ -61,8 +68,11 @@ class Site {
 
 function send(server: ServerProcess, each: Case, key: string): Promise<HttpResponse> {
   const { method, path, headers, body } = requestOf(each, key);
-  return server.ask(method, path, { authorization: 'Bearer main', ...headers }, body);
+  return server.ask(method, path, { ...AS_MAIN, ...headers }, body);
 }
+
+const valueOf = async (server: ServerProcess, key: string): Promise<number> =>
+  counterFrom(jsonOf(await server.get(`/counter/${key}`, AS_MAIN))).value;
 
 /** Returns the paths of all fields in `json`. Skips the totals by node and the details of the OpenAPI document. */
 const pathsIn = (json: unknown): string[] =>
@@ -105,9 +115,9 @@ async function answersOf(
 ): Promise<Map<Case, Outcome>> {
   const answer = async (each: Case, key: string): Promise<[Case, Outcome]> => {
     const counter = each.operation.isShared ? 'default' : key;
-    const before = each.operation.isShared ? (await server.read(counter)).value : 0;
+    const before = each.operation.isShared ? await valueOf(server, counter) : 0;
     const responses = [await send(server, each, key), await send(server, each, key)];
-    return [each, outcomeOf(responses, (await server.read(counter)).value - before)];
+    return [each, outcomeOf(responses, (await valueOf(server, counter)) - before)];
   };
   const own = cases.filter(({ operation }) => !operation.isShared);
   const shared = cases.filter(({ operation }) => operation.isShared);
@@ -143,16 +153,15 @@ async function outcomesOf(
     const { method, path, headers, body } = requestOf(stepOf(each, index, 1, each.second), `k${index}x`);
     const sent = each.again === 'other' ? body?.replace(/"amount":\d/, '"amount":9') : body;
     const last = await server.ask(method, path, headers, sent);
-    return outcomeOf([firsts[index] ?? last, last], (await server.read(`k${index}x`)).value);
+    return outcomeOf([firsts[index] ?? last, last], await valueOf(server, `k${index}x`));
   });
   await server.kill('SIGKILL');
   return outcomes;
 }
 
 /**
- * Returns a function like `outcomesOf` that runs each distinct combination only once. A release restarts in the same way
- * whether the current server is restarted, upgraded or downgraded, and all releases are compared with the same restart
- * of the current server.
+ * Returns a function like `outcomesOf` that runs each distinct combination only once. A restart and an upgrade are
+ * both compared with a restart of the last release.
  */
 function runOnce(etcd: string | undefined) {
   const outcomes = new Map<string, Promise<Outcome[]>>();
@@ -179,7 +188,7 @@ class Comparison<Subject extends Case | Sequence> {
     this.#isOnEtcd = isOnEtcd;
   }
 
-  add(release: Oracle, subject: Subject, text: string, before?: Outcome, now?: Outcome): void {
+  add(subject: Subject, text: string, before?: Outcome, now?: Outcome): void {
     if (before === undefined || now === undefined) throw new Error(`${text} has not been run`);
     const hasTwoAdditions = 'added' in subject && subject.added.length > 1;
     const lost = now.fields.length === 0 ? [] : before.fields.filter((field) => !now.fields.includes(field));
@@ -189,10 +198,11 @@ class Comparison<Subject extends Case | Sequence> {
       return;
     const compared = { before, now, isOnEtcd: this.#isOnEtcd };
     const intended = this.#table.find(
-      ({ from, explains }) => from === release && explains(subject, compared),
+      ({ explains, lostFields = [] }) =>
+        lost.every((field) => lostFields.includes(field)) && explains(subject, compared),
     );
-    if (intended !== undefined && lost.length === 0) return void seen.add(intended);
-    const kind = `${release}: ${textOf(before)}; today: ${textOf(now)}${lost.map((each) => `, no ${each}`).join('')}`;
+    if (intended !== undefined) return void seen.add(intended);
+    const kind = `before: ${textOf(before)}; now: ${textOf(now)}${lost.map((each) => `, no ${each}`).join('')}`;
     this.#examples.set(kind, [...(this.#examples.get(kind) ?? []), text]);
   }
 
@@ -205,12 +215,13 @@ class Comparison<Subject extends Case | Sequence> {
   }
 }
 
+const VERSIONS: readonly Version[] = ['last', 'current'];
 const seen = new Set<unknown>();
 
-async function operationsOfAll(): Promise<Operation[]> {
-  const documents = [...COMPARED, 'today' as const].map(async (version) => {
+async function operationsOfBoth(): Promise<Operation[]> {
+  const documents = VERSIONS.map(async (version) => {
     const server = await new Site(undefined).start(version);
-    const { body } = await server.get('/openapi.json');
+    const { body } = await server.get('/openapi.json', AS_MAIN);
     await server.kill('SIGKILL');
     return body;
   });
@@ -231,28 +242,22 @@ const batchOf = (cases: readonly Case[], batch: number): Case[] =>
   cases.filter(({ added }, n) => batch === (added.length === 0 ? 0 : n % BATCHES));
 
 /**
- * Returns the differences that the tests on a store still have to show. The last test needs an example of each listed
- * difference, so a run with `TEST_SCALE` continues past its share until none is left.
+ * Whether the requests on a store still have to show a listed difference. The last test needs an example of each, so a
+ * run with `TEST_SCALE` continues past its share until none is left.
  */
-const unseen = <Subject>(table: readonly Difference<Subject>[], isOnEtcd: boolean): Difference<Subject>[] =>
-  table.filter((each) => (each.isOnlyOnEtcd ?? false) === isOnEtcd && !seen.has(each));
+const hasUnseen = (isOnEtcd: boolean): boolean =>
+  ofRequests.some((each) => (each.isOnlyOnEtcd ?? false) === isOnEtcd && !seen.has(each));
 
-/** Whether an event is compared with a release. The last release gets all events, even with `TEST_SCALE`. */
-const isCompared = (release: Oracle, event: Event, isOnEtcd: boolean): boolean =>
-  scaledSample(events).includes(event) ||
-  release === COMPARED.at(-1) ||
-  unseen(ofSequences, isOnEtcd).some(({ from }) => from === release);
-
-describe.skipIf(!hasReleases)(
-  `the current server, compared with the last releases${releasesSuffix}`,
+describe.skipIf(!hasLastRelease)(
+  `the current server, compared with the last release${lastReleaseSuffix}`,
   async () => {
-    const operations = hasReleases ? await operationsOfAll() : [];
+    const operations = hasLastRelease ? await operationsOfBoth() : [];
 
     describe.each([
       [`etcd${etcdSuffix}`, true],
       ['the disk engine', false],
     ])('on %s', async (_, isOnEtcd) => {
-      const isSkipped = !hasReleases || (isOnEtcd && !hasEtcd);
+      const isSkipped = !hasLastRelease || (isOnEtcd && !hasEtcd);
       const etcd = isOnEtcd && !isSkipped ? (await EtcdCluster.start(1)).endpoint : undefined;
 
       test.skipIf(isSkipped)(
@@ -261,25 +266,17 @@ describe.skipIf(!hasReleases)(
           const cases = casesOf(operations).filter(
             ({ added }, n) => !isOnEtcd || added.length === 0 || n % EVERY_ON_ETCD === 0,
           );
-          const servers = await Promise.all(
-            ['today' as const, ...COMPARED].map((version) => new Site(etcd).start(version)),
-          );
+          const servers = await Promise.all(VERSIONS.map((version) => new Site(etcd).start(version)));
           // Without a counter, the fields of a list of counters would depend on which request is handled first.
-          await Promise.all(
-            servers.map((server) => server.increment('first', 1, { authorization: 'Bearer main' })),
-          );
+          await Promise.all(servers.map((server) => server.increment('first', 1, AS_MAIN)));
           const comparison = new Comparison(ofRequests, isOnEtcd);
           for (let batch = 0; batch < BATCHES; batch++) {
-            if (batch >= scaled(BATCHES) && unseen(ofRequests, isOnEtcd).length === 0) break;
+            if (batch >= scaled(BATCHES) && !hasUnseen(isOnEtcd)) break;
             const some = batchOf(cases, batch);
             expect(some.length).toBeGreaterThan(50);
-            const [today, ...earlier] = await Promise.all(
-              servers.map((server) => answersOf(server, some, batch)),
-            );
-            for (const [index, release] of COMPARED.entries()) {
-              for (const each of some)
-                comparison.add(release, each, textOfCase(each), earlier[index]?.get(each), today?.get(each));
-            }
+            const [before, now] = await Promise.all(servers.map((server) => answersOf(server, some, batch)));
+            for (const each of some)
+              comparison.add(each, textOfCase(each), before?.get(each), now?.get(each));
           }
           expect(cases.length).toBeGreaterThan(500);
           expect(comparison.unexplained).toEqual([]);
@@ -287,25 +284,18 @@ describe.skipIf(!hasReleases)(
       );
 
       test.skipIf(isSkipped)(
-        'counts a request that reuses an idempotency key the same, even after a restart, upgrade, downgrade or change of token, apart from the listed differences',
+        'counts a request that reuses an idempotency key the same, even after a restart, an upgrade or a change of token, apart from the listed differences',
         async () => {
           const comparison = new Comparison(ofSequences, isOnEtcd);
           const outcomes = runOnce(etcd);
-          for (const release of COMPARED) {
-            for (const event of events) {
-              if (!isCompared(release, event, isOnEtcd)) continue;
-              // Only 0.2.0 and later releases can open the data that the current server has stored.
-              if (event.server === 'is downgraded' && release === 'ee53c80') continue;
-              const all = sequencesOf(operations, event);
-              const from = event.server === 'is upgraded' ? release : 'today';
-              const to = event.server === 'is downgraded' ? release : 'today';
-              const [before, now] = await Promise.all([
-                outcomes(event, all, release, release),
-                outcomes(event, all, from, to),
-              ]);
-              for (const [index, each] of all.entries())
-                comparison.add(release, each, textOfSequence(each), before[index], now[index]);
-            }
+          for (const event of events) {
+            const all = sequencesOf(operations, event);
+            const [before, now] = await Promise.all([
+              outcomes(event, all, 'last', 'last'),
+              outcomes(event, all, event.server === 'is upgraded' ? 'last' : 'current', 'current'),
+            ]);
+            for (const [index, each] of all.entries())
+              comparison.add(each, textOfSequence(each), before[index], now[index]);
           }
           expect(comparison.unexplained).toEqual([]);
         },

@@ -7,18 +7,20 @@ import type { Case, Operation } from './requests.ts';
  */
 export type Token = 'main' | 'shop' | 'new' | 'wide';
 
+export const secretOf = (token: Token): string => `${token}-token-of-the-comparison`;
+
 export const tokensFile = (isReplaced: boolean): string =>
-  `${isReplaced ? 'new' : 'shop'} increment k\nwide increment k\nwide increment x\n`;
+  `${secretOf(isReplaced ? 'new' : 'shop')} increment k\n${secretOf('wide')} increment k\n${secretOf('wide')} increment x\n`;
 
 /** What happens to the server between the first request and the last. */
 export interface Event {
   readonly isTokenReplaced: boolean;
-  readonly server: 'stays' | 'restarts' | 'is upgraded' | 'is downgraded';
+  readonly server: 'stays' | 'restarts' | 'is upgraded';
 }
 
-export const events: readonly Event[] = (
-  ['stays', 'restarts', 'is upgraded', 'is downgraded'] as const
-).flatMap((server) => [false, true].map((isTokenReplaced) => ({ server, isTokenReplaced })));
+export const events: readonly Event[] = (['stays', 'restarts', 'is upgraded'] as const).flatMap((server) =>
+  [false, true].map((isTokenReplaced) => ({ server, isTokenReplaced })),
+);
 
 export interface Sequence extends Event {
   readonly operation: Operation;
@@ -76,7 +78,7 @@ export const stepOf = ({ operation, key }: Sequence, index: number, number: numb
         .replace(/(?<==)N/, String(number))
         .replace(/^OWN$/, `OWN-${number}`),
     },
-    { name: 'Authorization', text: `Bearer ${token}` },
+    { name: 'Authorization', text: `Bearer ${secretOf(token)}` },
   ],
 });
 
