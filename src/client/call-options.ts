@@ -10,7 +10,7 @@ export interface IncrementOptions extends CallOptions {
   /**
    * Identifies a visitor who should be counted only once, in 1 to 256 bytes. If the server remembers an earlier
    * increment of this counter with the same `once`, the new one is not counted. Either way, the call resolves with the
-   * counter's value. It rejects with `not_supported` if the server is too old for this.
+   * counter's value.
    */
   readonly once?: string;
   /**

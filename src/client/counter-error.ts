@@ -12,8 +12,8 @@ export class CounterError extends Error {
    *
    * - an error code from the server, such as `overflow` or `unauthorized`;
    * - `http_` followed by the status, if the response did not come from a g-counter server;
-   * - a code from the client: `unknown`, `unavailable`, `too_many_waiting`, `closed`, `not_supported`,
-   *   `invalid_amount`, `invalid_key` or `invalid_idempotency_key`.
+   * - a code from the client: `unknown`, `unavailable`, `too_many_waiting`, `closed`, `invalid_amount`,
+   *   `invalid_key` or `invalid_idempotency_key`.
    */
   readonly code: string;
 

@@ -122,22 +122,6 @@ test('the constructor rejects a token that is invalid in an HTTP header, but str
   expect(sent).toEqual({ authorization: 'Bearer secret' });
 });
 
-test('readMany reads the counters one at a time if the server does not have /counters/values', async () => {
-  const client = new CounterClient({
-    endpoints: 'http://localhost:8080',
-    fetch: async (url) =>
-      url.includes('/counters/values')
-        ? Response.json({ error: { code: 'not_found', message: 'there is no such path' } }, { status: 404 })
-        : Response.json({ key: url.slice(-1), value: url.length }),
-  });
-  expect(await client.readMany(['a', 'b', 'a'])).toEqual(
-    new Map([
-      ['a', 31],
-      ['b', 31],
-    ]),
-  );
-});
-
 test.each([0, -1, Number.NaN, '5000', null])(
   'the constructor and the methods reject the invalid timeoutMs %j with a TypeError',
   async (timeoutMs) => {

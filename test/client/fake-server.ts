@@ -47,11 +47,9 @@ export interface FakeSettings {
   readonly windowS?: number;
   /** The name of the server in idempotency keys, which has twelve characters. */
   readonly name?: string;
-  /** Whether the server reports that it frees the idempotency records of numbered requests once they are done. */
-  readonly isNumbered?: boolean;
   /**
    * The most that one request may add to a counter. The server reports this limit in `/health`, unless
-   * `isSilentOnAmounts` makes it behave like an older version.
+   * `isSilentOnAmounts` leaves it out, like a proxy that answers `/health` itself.
    */
   readonly maxAmount?: number;
   readonly isSilentOnAmounts?: boolean;
@@ -129,19 +127,11 @@ export class FakeServer {
   }
 
   #healthText(): string {
-    const {
-      scope = 'server',
-      windowS = 600,
-      isNumbered,
-      name,
-      maxAmount,
-      isSilentOnAmounts,
-    } = this.#settings;
+    const { scope = 'server', windowS = 600, name, maxAmount, isSilentOnAmounts } = this.#settings;
     return JSON.stringify({
       status: 'ok',
       idempotency_scope: scope,
       idempotency_window_s: Number.isNaN(windowS) ? undefined : windowS,
-      idempotency_numbered: isNumbered,
       idempotency_at: name,
       max_amount: isSilentOnAmounts ? undefined : (maxAmount ?? Number.MAX_SAFE_INTEGER),
     });

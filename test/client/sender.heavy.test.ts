@@ -73,7 +73,6 @@ const isAfterLookup = (error: Refusal): boolean => CONFLICTS.includes(error) || 
 /** The failures that say nothing about an earlier attempt. Those without a code come from a proxy. */
 const BEFORE_LOOKUP: readonly Fate[] = [
   ...SERVER_ERRORS.filter((error) => !isAfterLookup(error)),
-  { status: 400, code: 'invalid_body', message: 'an increment has an unknown member "once"' },
   ...[0, 200, 204, 307, 400, 401, 403, 404, 405, 408, 409, 413, 421, 429, 500, 501, 502, 503, 504, 505].map(
     (status) => ({ status }),
   ),

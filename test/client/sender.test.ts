@@ -9,7 +9,7 @@ import { type FakeServer, FakeStore, type Fate } from './fake-server.ts';
 import { begin } from './fake-setup.ts';
 
 test('sends increments without delay if no request is in flight, and batches the calls of concurrent callers', async () => {
-  const { clock, server, add } = begin({ servers: [{ isNumbered: true }] });
+  const { clock, server, add } = begin();
   await clock.run(add('a'));
   const startMs = clock.nowMs();
   const oneByOne = async (): Promise<void> => {
@@ -44,7 +44,7 @@ test.each([
 
 describe('an increment with the option idempotencyKey', () => {
   test('counts once if it is repeated with the same key, and does not affect concurrent increments', async () => {
-    const { clock, sender, server, add } = begin({ servers: [{ isNumbered: true }] });
+    const { clock, sender, server, add } = begin();
     const order = (idempotencyKey: string): Promise<number> => sender.increment('m', 5, { idempotencyKey });
     await clock.run(Promise.all([order('order-17'), add('m'), order('order-18')]));
     await clock.run(order('order-17'));
@@ -115,15 +115,8 @@ test('the first batches of two clients have different idempotency keys, so both 
   expect(await clock.run(new Sender(pool, 10).increment('a', 1, {}))).toBe(2);
 });
 
-test('sends at most one request every 3 ms to a server that cannot free its idempotency records early', async () => {
-  const { clock, server, add } = begin();
-  for (let n = 0; n < 5; n++) await clock.run(add('a'));
-  const times = server.asked.map(({ atMs }) => atMs - (server.asked[0]?.atMs ?? 0));
-  expect(times).toEqual([0, 3, 6, 9, 12]);
-});
-
 test('1,000 sequential increments never need more than two idempotency records on the server at a time', async () => {
-  const { clock, server, add } = begin({ servers: [{ isNumbered: true }] });
+  const { clock, server, add } = begin();
   for (let n = 0; n < 1000; n++) await clock.run(add('a'));
   const records = new IdempotencyRecords({ windowMs: Infinity, maxIdempotencyRecords: 2 });
   for (const { id, atMs } of server.asked) {
@@ -134,7 +127,7 @@ test('1,000 sequential increments never need more than two idempotency records o
 });
 
 test('never retries a batch after an idempotency key has reported that batch as done', async () => {
-  const { clock, server, add } = begin({ servers: [{ isNumbered: true }] });
+  const { clock, server, add } = begin();
   const fates: readonly Fate[] = [
     'no answer',
     'whole',
@@ -171,7 +164,7 @@ test.each([true, false])(
 );
 
 test('sends increments with the option once in a separate request without an idempotency key, and counts each visitor once even if responses are lost', async () => {
-  const { clock, server, sender, add } = begin({ servers: [{ isNumbered: true }] });
+  const { clock, server, sender, add } = begin();
   server.fates.push('no answer', 'no answer', 'no answer');
   const likes = ['ann', 'bob', 'ann'].map((once) => sender.increment('likes', 1, { once }));
   expect(await clock.run(Promise.all([...likes, add('views'), add('views')]))).toEqual([2, 2, 2, 2, 2]);
@@ -221,7 +214,7 @@ describe.each([
     'counts %s without a retry, because no request exceeds the maximum amount of the token (the server does not report that maximum: %s)',
     async (_name, isSilentOnAmounts, calls) => {
       const { clock, server, sender, platform, pass, outcome } = begin({
-        servers: [{ maxAmount: 1, isSilentOnAmounts, isNumbered: true }],
+        servers: [{ maxAmount: 1, isSilentOnAmounts }],
         isPage: true,
       });
       const all = calls.map(([key, amount, once]) =>
@@ -344,22 +337,6 @@ test('aborting one of two calls for the same visitor does not stop the other cal
   expect(await clock.run(Promise.all([first, second]))).toEqual(['given up', 1]);
   expect(server.value('a')).toBe(1);
 });
-
-test.each([
-  { status: 501, code: 'not_supported' },
-  { status: 400, code: 'invalid_body', message: 'an increment has an unknown member "once"' },
-])(
-  'rejects with not_supported if the server does not support the option once, but tries again on the next call, because the server may have been upgraded: %j',
-  async (refusal) => {
-    const { clock, server, sender, outcome } = begin();
-    const like = (once: string): Promise<number | string> => outcome(sender.increment('likes', 1, { once }));
-    server.fates.push(refusal);
-    const both = Promise.all([like('ann'), like('bob')]);
-    expect(await clock.run(both)).toEqual(['not_supported', 'not_supported']);
-    expect(await clock.run(like('ann'))).toBe(1);
-    expect(server.asked).toHaveLength(2);
-  },
-);
 
 test('sends the calls from one turn of the event loop in one request, with one sum for each counter', async () => {
   const { clock, server, add } = begin();

@@ -256,12 +256,6 @@ describe('during a split', () => {
     expect([await send(['a', 'b'], { once: 'ann' }), other.asked]).toEqual([[1, 1], []]);
   });
 
-  test('a call with the option once rejects with unknown if an older server refuses it after a lost response', async () => {
-    const older = { status: 400, code: 'invalid_body', message: 'an increment has an unknown member "once"' };
-    const { send } = withFates([REFUSED, 'no answer', older, older]);
-    expect(await send(['a', 'b'], { once: 'ann' })).toEqual(['unknown', 'not_supported']);
-  });
-
   test('a call with its own idempotency key gets the error of the proxy, and counts once if the caller repeats it', async () => {
     const { start, send, pass } = withFates([REFUSED, 'silence', REPLACED]);
     void start(['a', 'b']);
