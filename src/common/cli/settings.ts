@@ -5,7 +5,7 @@
  */
 import { parseArgs } from 'node:util';
 import { wrap } from '../runtime/fold.ts';
-import { UsageError } from './arguments.ts';
+import { NamedFile, UsageError } from './arguments.ts';
 import { type Flag, nameOf, toggle } from './flags.ts';
 import { isQuoted } from './data-dir.ts';
 import { didYouMean } from '../runtime/near-miss.ts';
@@ -93,9 +93,9 @@ const specOf = ({ usage, isRepeatable = false }: Flag<unknown>) => {
   };
 };
 
-/** Where a group of secrets comes from. Only files can change while a program runs. */
+/** Where a group of secrets comes from. Only regular files can change while a program runs. */
 export interface SecretSources {
-  readonly hasFiles: boolean;
+  readonly files: readonly NamedFile[];
   /** The environment variables in use that hold a secret itself. */
   readonly variables: readonly string[];
 }
@@ -104,7 +104,7 @@ export interface SecretSources {
 export class Settings {
   readonly #flags: Given;
   readonly #environment: Environment;
-  /** Warnings for the log, about variables that were ignored and values that look like mistakes. */
+  /** Warnings for the log, about values that look like mistakes. */
   readonly warnings: string[] = [];
   /**
    * The settings whose value seems to include stray syntax. Maps the name of the flag or variable to a description,
@@ -147,11 +147,15 @@ export class Settings {
 
   /** Returns where the values of these flags come from. Each flag must name a file. */
   sourcesOf(flags: readonly Flag<unknown>[]): SecretSources {
-    const set = flags.filter((flag) => this.#sourceOf(flag) !== '');
-    const variables = set.flatMap((flag) =>
-      this.#sourceOf(flag) === flag.secretVariable ? flag.secretVariable : [],
-    );
-    return { hasFiles: set.length > variables.length, variables };
+    const files: NamedFile[] = [];
+    const variables: string[] = [];
+    for (const flag of flags) {
+      const name = this.#sourceOf(flag);
+      if (name === flag.secretVariable) variables.push(name);
+      else if (name !== '')
+        files.push(new NamedFile(String(this.#flags[keyOf(flag)] ?? this.#environment[name]), name));
+    }
+    return { files, variables };
   }
 
   /** Returns the name of the flag or variable that sets a flag's value, or '' if none does. */
@@ -169,7 +173,7 @@ export class Settings {
     const typed = this.#flags[keyOf(flag)];
     const name = this.#sourceOf(flag);
     const given = typed ?? this.#environment[name];
-    if (given === undefined || this.#isOfService(flag, name, String(given))) return [];
+    if (given === undefined) return [];
     const texts = [given].flat().map(String);
     const values = texts.map((text) => flag.read(text, name));
     if (flag.warningOf !== undefined) {
@@ -181,19 +185,6 @@ export class Settings {
       this.wrapped.set(name, 'a comment after it');
     }
     return flag.isRepeatable ? [values.flat()] : values;
-  }
-
-  /**
-   * Whether a numeric variable was set by Kubernetes or Docker and should be ignored; if so, records a warning. For a
-   * service named `discovery`, for example, they set DISCOVERY_PORT to `tcp://10.3.0.1:7000`.
-   */
-  #isOfService(flag: Flag<unknown>, name: string, given: string): boolean {
-    const isNumber = typeof flag.default === 'number';
-    if (!isNumber || name === nameOf(flag) || !/^(?:tcp|udp|sctp):\/\//i.test(given)) return false;
-    this.warnings.push(
-      `${name}=${given} is ignored, because it is a service address that Kubernetes sets and not a number; using the default of ${flag.default}, which you can change with ${nameOf(flag)}`,
-    );
-    return true;
   }
 }
 

@@ -4,7 +4,6 @@ import { nameFault } from '../../common/crdt/names.ts';
 import type { Endpoint } from '../store/etcd/etcd.ts';
 import type { GatewayOptions } from '../store/etcd/gateway.ts';
 import { listFrom, notOf, UsageError } from '../../common/cli/arguments.ts';
-import { allOrNothing } from '../../common/cli/file-or-pipe.ts';
 import * as flag from '../../common/cli/flags.ts';
 import type { SecretSources, Settings } from '../../common/cli/settings.ts';
 import { certificateAndKey, certificatesIn } from './tls-files.ts';
@@ -64,10 +63,10 @@ export function etcdOptionsFrom(settings: Settings): EtcdCliOptions | undefined 
   const { store } = settings.valuesOf({ store: storeFlag });
   if (store === undefined) return undefined;
   const { timeoutMs } = settings.valuesOf(etcdFlags);
-  const readGateway = (): GatewayOptions => allOrNothing(() => gatewayFrom(settings, store.isTls));
+  const readGateway = (): GatewayOptions => gatewayFrom(settings, store.isTls);
   const gateway = readGateway();
   const hasFiles = (gateway.user ?? gateway.tls?.ca ?? gateway.tls?.cert) !== undefined;
-  const loginSources = settings.sourcesOf([etcdFlags.ca, etcdFlags.cert, etcdFlags.user]);
+  const loginSources = settings.sourcesOf([etcdFlags.ca, etcdFlags.cert, etcdFlags.key, etcdFlags.user]);
   return { ...store, timeoutMs, gateway, readGateway: hasFiles ? readGateway : undefined, loginSources };
 }
 

@@ -2,23 +2,19 @@
  * Tests settings that contain syntax which a shell would have removed or expanded, but an env file keeps: a tilde or a
  * variable in the data directory, quotes, comments and white space.
  */
-import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { serverOptionsFrom } from '../../../src/server/commands/server-options.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
 
 let here = '';
-function enterNewDirectory(): void {
+beforeEach(() => {
   here = temporaryDirectory();
   vi.spyOn(process, 'cwd').mockReturnValue(here);
-  vi.stubEnv('HOME', join(here, 'home'));
-}
-beforeEach(enterNewDirectory);
+});
 afterEach(() => {
   vi.restoreAllMocks();
-  vi.unstubAllEnvs();
 });
 
 /** Creates a data directory that already holds counters. */
@@ -33,50 +29,26 @@ const warningsOf = (environment: Readonly<Record<string, string>>): readonly str
   serverOptionsFrom([], environment).warnings;
 
 describe('a DATA_DIR with unexpanded shell syntax, such as ~, $HOME or quotes', () => {
-  const names = (): (readonly [name: string, meant: string])[] => [
-    ['~/d', join(here, 'home/d')],
-    ['$HOME/d', join(here, 'home/d')],
-    ['${HOME}/my d', join(here, 'home/my d')],
-    ['"srv/d"', 'srv/d'],
-    [`'srv/d'`, 'srv/d'],
-    ['"~/d"', join(here, 'home/d')],
-    ['d\r', 'd'],
-  ];
+  const names = ['~/d', '$HOME/d', '${HOME}/my d', '"srv/d"', `'srv/d'`, '"~/d"', 'd\r'];
 
-  test('is rejected if the directory does not exist, and the error suggests the intended path', () => {
-    for (const [name, meant] of names()) {
-      expect(() => warningsOf({ DATA_DIR: name })).toThrow(/^DATA_DIR would create the directory [^\r\n]*$/);
-      expect(() => warningsOf({ DATA_DIR: name })).toThrow(`; use ${meant} instead`);
+  test.each(names)(
+    'is rejected in one line that says what to do if the directory %j does not exist',
+    (name) => {
+      expect(() => warningsOf({ DATA_DIR: name })).toThrow(
+        /^DATA_DIR would create the directory [^\r\n]*; use the full path, without shell syntax$/,
+      );
       expect(() => serverOptionsFrom([`--data-dir=${name}`], {})).toThrow('--data-dir would create');
-    }
-    expect(readdirSync(here)).toEqual([]);
-  });
+      expect(readdirSync(here)).toEqual([]);
+    },
+  );
 
-  test.each([
-    ['does not exist', () => {}, ''],
-    [
-      'is an empty directory, such as a volume',
-      (target: string) => mkdirSync(target, { recursive: true }),
-      '',
-    ],
-    ['already has counters too', (target: string) => counted(target.slice(here.length)), '-moved'],
-  ])(
-    'is accepted if the directory exists, with a warning whose shell command moves the counters safely when the intended directory %s',
-    (_, prepare, end) => {
-      for (const [index] of names().entries()) {
-        enterNewDirectory();
-        const [name = '', meant = ''] = names()[index] ?? [];
-        const target = resolve(here, meant);
-        prepare(target);
-        counted(name);
-        const [warning = '', ...more] = warningsOf({ DATA_DIR: name });
-        expect(more).toEqual([]);
-        // Take the command as it appears in the JSON log, because a user copies it from there without decoding it.
-        const command = /`(.*)`/.exec(JSON.stringify(warning))?.[1] ?? '';
-        expect(spawnSync('sh', ['-c', command], { encoding: 'utf8' }).stderr).toBe('');
-        expect(readdirSync(`${target}${end}`)).toEqual(['counters.json']);
-        expect(warning).toContain(`and set DATA_DIR to ${target}${end}`);
-      }
+  test.each(names)(
+    'is accepted with a warning that names the real path if the directory %j exists',
+    (name) => {
+      counted(name);
+      expect(warningsOf({ DATA_DIR: name })).toEqual([
+        expect.stringContaining(`DATA_DIR points to the directory ${join(here, name.trim())}`),
+      ]);
     },
   );
 
@@ -133,10 +105,8 @@ describe('an environment variable with a trailing # comment, which Docker and sy
     expect(warningsOf(setting)).toEqual([expect.stringMatching(/^CLUSTER has a comment after it/)]);
   });
 
-  test('is rejected for a DATA_DIR that does not exist, and the error suggests the path without the comment', () => {
-    expect(() => warningsOf({ DATA_DIR: 'd # old' })).toThrow(
-      'the comment is part of the name; use d instead',
-    );
+  test('is rejected for a DATA_DIR that does not exist, and the error names the comment', () => {
+    expect(() => warningsOf({ DATA_DIR: 'd # old' })).toThrow('the comment is part of the name');
   });
 });
 

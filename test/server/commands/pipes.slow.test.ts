@@ -1,17 +1,12 @@
-/**
- * Tests secrets and certificates that come from pipes, at the server's start and after SIGHUP. It also tests the regular
- * files that must not be read like a pipe: a redirected file, and a file with a lease.
- */
-import { execFileSync, spawnSync } from 'node:child_process';
+/** Tests secrets and certificates that come from pipes, which the server reads once, at its start. */
+import { execFileSync } from 'node:child_process';
 import { closeSync, constants, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, test } from 'vitest';
 import { serverOptionsFrom } from '../../../src/server/commands/server-options.ts';
-import { until } from '../../support/eventually.ts';
-import { atEnd, endAll, Program, temporaryDirectory } from '../../support/process/program.ts';
+import { atEnd, endAll, Program, run, temporaryDirectory } from '../../support/process/program.ts';
 import { ServerProcess } from '../../support/process/server-process.ts';
-import { nobody, together } from '../../support/process/servers.ts';
+import { addressOf, nobody, together } from '../../support/process/servers.ts';
 import { TlsClient, tlsFixture } from '../../support/process/tls.ts';
 
 afterEach(endAll);
@@ -19,14 +14,13 @@ afterEach(endAll);
 const [FIRST, SECOND, KEY] = ['c47d'.repeat(16), '3e9a'.repeat(16), '81bf'.repeat(16)];
 const [PUBLIC, LATER] = ['8c3f6a0d9b', '17e4b2c6aa'];
 const SECRETS = 'the list of tokens and keys';
-const RELOADED = `info: ${SECRETS} has been read again`;
 
 const pem = (name: string): string => readFileSync(tlsFixture(name), 'utf8');
 
-/** Returns the line that the server logs if it has reloaded `what`, and the pipe of `flag` has delivered nothing. */
+/** Returns the line that the server logs at SIGHUP about `what`, if the path of `flag` is a pipe. */
 const keeps = (what: string, flag: string): unknown =>
   expect.stringMatching(
-    `^info: ${what} has been read again, but ${flag} \\S+ has not changed, because the pipe delivered nothing: without a new writer, changing it needs a restart$`,
+    `^info: ${what} (?:has been read again, but|stays as it is, because) ${flag} \\S+ is only read at the start, so changing it needs a restart$`,
   );
 
 /** A server's working directory, with a regular file for each kind of secret. */
@@ -57,22 +51,13 @@ class Folder {
     return new ServerProcess({ isBare: true, launcher: 'bash', args, stdin: 'pipe' });
   }
 
-  /**
-   * Puts `text` into the named pipe `pipe`, for its next reader. A writer that waited for that reader could not tell
-   * the test that it is ready, so the test keeps the text in the pipe by holding it open without reading.
-   * Returns a function that closes the pipe.
-   */
-  fillPipe(text: string): () => void {
-    const path = join(this.path, 'pipe');
-    const holder = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
-    writeFileSync(path, text);
-    return () => closeSync(holder);
-  }
-
-  /** Reloads `server` while the named pipe `pipe` delivers `text`, and resolves with the new line of the log. */
-  async deliver(server: ServerProcess, text: string): Promise<string[]> {
-    const release = this.fillPipe(text);
-    return reload(server).finally(release);
+  /** Writes `text` to a named pipe, and holds the pipe open as a writer until the test ends. */
+  holdPipe(name: string, text: string): void {
+    // Opening a pipe for writing waits for a reader, so the test first opens it for reading, but never reads.
+    const reader = openSync(join(this.path, name), constants.O_RDONLY | constants.O_NONBLOCK);
+    const writer = openSync(join(this.path, name), 'w');
+    writeSync(writer, text);
+    atEnd(() => [writer, reader].forEach((file) => closeSync(file)));
   }
 }
 
@@ -84,7 +69,7 @@ function reload(server: ServerProcess, count = 1): Promise<string[]> {
     const lines = server.notes
       .slice(from)
       .map(({ level, message }) => `${String(level)}: ${String(message)}`);
-    const reports = lines.filter((line) => /read again|not reloaded/.test(line));
+    const reports = lines.filter((line) => /read again|stays as it is|not reloaded/.test(line));
     return reports.length >= count && reports;
   });
 }
@@ -111,6 +96,7 @@ const WAYS: Record<string, (file: string) => [before: string, path: string]> = {
     `mkfifo pipe; cat ${file} > pipe & exec < pipe; wait`,
     '/dev/stdin',
   ],
+  'stdin, from a regular file': (file) => [`exec < ${file}`, '/dev/stdin'],
   'a named pipe that is written once': (file) => [`mkfifo pipe; cat ${file} > pipe &`, 'pipe'],
   'a named pipe that is deleted': (file) => [`mkfifo pipe; (rm pipe; cat ${file}) > pipe &`, 'pipe'],
 };
@@ -168,6 +154,15 @@ describe.each(Object.entries(WAYS))('with a secret from %s', (_, through) => {
     },
   );
 
+  test('export takes the token', async () => {
+    const folder = new Folder();
+    const server = await folder.start('', '--token-file token --private').serving();
+    const [before, path] = through('token');
+    const script = `${before}\nexec "$0" export --url http://${addressOf(server)} --token-file ${path}`;
+    const args = ['--norc', '-c', script, resolve('bin/g-counter-server')];
+    expect(await run('bash', args, { cwd: folder.path })).toMatchObject({ status: 0, stderr: '' });
+  });
+
   test('a server refuses to start if the pipe is empty', async () => {
     expect(await startWith('--token-file', '/dev/null', '').exit).toMatchObject({
       status: 2,
@@ -184,33 +179,34 @@ test('a server takes its token from a stdin that is a socket, which Node.js give
   expect(await accepted(server)).toEqual([FIRST]);
 });
 
-test('one pipe can deliver both a certificate and its key, at the start and at SIGHUP', async () => {
-  const folder = new Folder();
+test('one pipe can deliver both a certificate and its key', async () => {
   const before = 'mkfifo pipe; cat first.pem first.key > pipe &';
-  const server = await folder.start(before, '--tls-cert pipe --tls-key pipe').serving();
-  expect(await folder.deliver(server, pem('second.pem') + pem('second.key'))).toEqual([
-    'info: the TLS certificate has been read again',
-  ]);
-  expect(await subjectOf(server)).toBe('second');
+  const server = await new Folder().start(before, '--tls-cert pipe --tls-key pipe').serving();
+  expect(await subjectOf(server)).toBe('first');
 });
 
-test('a server names the idle pipe of its key if a new certificate does not match the previous key', async () => {
+test('a server refuses an endless file at once', async () => {
+  expect(await new Folder().start('', '--token-file /dev/zero').exit).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining('--token-file /dev/zero is longer than 1048576 bytes'),
+  });
+});
+
+test('a server names the pipe of its key if a new certificate does not match the previous key', async () => {
   const folder = new Folder();
   const server = await folder.start('', '--tls-cert first.pem --tls-key <(cat first.key)').serving();
   folder.write('first.pem', pem('second.pem'));
   expect(await reload(server)).toEqual([
-    expect.stringMatching(
-      /^error: .* is not the private key .*; --tls-key \S+ has not changed, because the pipe/,
-    ),
+    expect.stringMatching(/^error: .* is not the private key .*; --tls-key \S+ is only read at the start/),
   ]);
   expect(await subjectOf(server)).toBe('first');
 });
 
-test('a server names both an idle pipe and a variable that SIGHUP has not changed', async () => {
+test('a server names both a pipe and a variable that SIGHUP has not changed', async () => {
   const server = await new Folder().start(`export TOKEN=${FIRST}`, '--tokens-file <(cat tokens)').serving();
   expect(await reload(server)).toEqual([
     expect.stringMatching(
-      /but --tokens-file \S+ has not changed, .*; changing TOKEN in the environment needs a restart$/,
+      /because --tokens-file \S+ is only read at the start, .*; changing TOKEN in the environment needs a restart$/,
     ),
   ]);
 });
@@ -225,47 +221,11 @@ describe('a server whose main token has come from a named pipe', () => {
     return [folder, await server.serving()];
   }
 
-  test('takes a new token at SIGHUP from a writer, even a slow one, and does not return to the old token', async () => {
+  test('answers requests after a SIGHUP while a writer holds the pipe open, and keeps its token', async () => {
     const [folder, server] = await started();
-    const release = folder.fillPipe('');
-    const writer = openSync(join(folder.path, 'pipe'), 'w');
-    const reloaded = reload(server);
-    await sleep(300);
-    writeSync(writer, SECOND.slice(0, 20));
-    await sleep(300);
-    writeSync(writer, SECOND.slice(20));
-    closeSync(writer);
-    expect(await reloaded.finally(release)).toEqual([RELOADED]);
-    expect(await accepted(server)).toEqual([SECOND, PUBLIC]);
+    folder.holdPipe('pipe', SECOND);
     expect(await reload(server)).toEqual([keeps(SECRETS, '--token-file')]);
-    expect(await accepted(server)).toEqual([SECOND, PUBLIC]);
-  });
-
-  test('takes a new token from a writer that waits for a reader', async () => {
-    const [folder, server] = await started();
-    // A writer cannot report that it has begun to wait, so on a busy machine it can open the pipe too late. If it does
-    // so just before the server closes the pipe, its text is lost. Each attempt therefore gets a writer of its own.
-    const writer = await until(async () => {
-      const attempt = new Program('sh', ['-c', `echo opening; echo ${SECOND} > pipe`], { cwd: folder.path });
-      await attempt.says('opening');
-      await sleep(100);
-      if ((await reload(server)).includes(RELOADED)) return attempt;
-      await attempt.kill('SIGKILL');
-      return false;
-    });
-    expect((await writer.exit).status).toBe(0);
-    expect(await accepted(server)).toEqual([SECOND, PUBLIC]);
-  });
-
-  test('logs an error if a regular file replaces the pipe and is deleted, and never returns to the old token', async () => {
-    const [folder, server] = await started();
-    folder.shell(`rm pipe; echo ${SECOND} > pipe`);
-    expect(await reload(server)).toEqual([RELOADED]);
-    folder.shell('rm pipe');
-    expect(await reload(server)).toEqual([failure('--token-file pipe cannot be read: ENOENT')]);
-    folder.shell('mkfifo pipe');
-    expect(await reload(server)).toEqual([keeps(SECRETS, '--token-file')]);
-    expect(await accepted(server)).toEqual([SECOND, PUBLIC]);
+    expect(await accepted(server)).toEqual([FIRST, PUBLIC]);
   });
 
   test('logs an error if another file, which is a regular one, has been deleted', async () => {
@@ -275,94 +235,22 @@ describe('a server whose main token has come from a named pipe', () => {
     expect(await accepted(server)).toEqual([FIRST, PUBLIC]);
   });
 
-  test('does not wait for a pipe without a writer that has replaced a regular file', async () => {
+  test('logs an error, and does not wait, if a pipe has replaced a regular file', async () => {
     const [folder, server] = await started();
     folder.shell('rm tokens; mkfifo tokens');
-    expect(await folder.deliver(server, SECOND)).toEqual([keeps(SECRETS, '--tokens-file')]);
-    expect(await accepted(server)).toEqual([SECOND, PUBLIC]);
-  });
-
-  test('still reloads its regular files after the pipe has delivered an invalid token', async () => {
-    const [folder, server] = await started();
-    expect(await folder.deliver(server, 'not a token')).toEqual([failure('--token-file pipe must hold')]);
-    folder.write('tokens', `${LATER} increment likes`);
-    expect(await reload(server)).toEqual([keeps(SECRETS, '--token-file')]);
-    expect(await accepted(server)).toEqual([FIRST, LATER]);
-  });
-
-  test('does not switch to the token of a failed reload when it logs that the pipe has delivered nothing', async () => {
-    const [folder, server] = await started();
-    folder.write('tokens', 'invalid');
-    expect(await folder.deliver(server, SECOND)).toEqual([failure('--tokens-file tokens, line 1')]);
-    folder.write('tokens', `${LATER} increment likes`);
-    expect(await reload(server)).toEqual([keeps(SECRETS, '--token-file')]);
-    expect(await accepted(server)).toEqual([FIRST, LATER]);
+    folder.holdPipe('tokens', `${LATER} increment likes`);
+    expect(await reload(server)).toEqual([failure('--tokens-file tokens is no longer a regular file')]);
+    expect(await accepted(server)).toEqual([FIRST, PUBLIC]);
   });
 });
 
-test('a login to etcd uses the latest valid password that a pipe has delivered', () => {
+test('a login to etcd uses the password that a pipe delivered at the start, and does not wait for a later writer', () => {
   const folder = new Folder();
   folder.shell('mkfifo pipe');
   const path = join(folder.path, 'pipe');
   // The first read waits for a writer, and blocks this process, so the writer must be another process.
   void new Program('sh', ['-c', 'echo app:first > pipe'], { cwd: folder.path });
   const { engine } = serverOptionsFrom(['--store', 'etcd://localhost', '--etcd-user-file', path], {});
-  const password = (): unknown => engine.store === 'etcd' && engine.readGateway?.().user?.password;
-  expect(password()).toBe('first');
-  atEnd(folder.fillPipe('app:second'));
-  expect([password(), password()]).toEqual(['second', 'second']);
-  atEnd(folder.fillPipe('invalid'));
-  expect(password).toThrow('must hold a user and a password');
-  expect(password()).toBe('second');
+  folder.holdPipe('pipe', 'app:second');
+  expect(engine.store === 'etcd' && engine.readGateway?.().user?.password).toBe('first');
 });
-
-describe.each([
-  ['/dev/stdin', 0],
-  ['/dev/fd/7', 7],
-])('with a regular file behind %s', (path, descriptor) => {
-  /** Imitates macOS, where opening the path duplicates the descriptor, so that all readers share one offset. */
-  const SHARED_OFFSET = `
-    const fs = require('node:fs');
-    const { openSync, closeSync } = fs;
-    fs.openSync = (path, ...rest) => (path === '${path}' ? ${descriptor} : openSync(path, ...rest));
-    fs.closeSync = (file) => (file === ${descriptor} ? undefined : closeSync(file));`;
-
-  test.each([
-    ['on this system', ''],
-    ['if its readers share one offset', SHARED_OFFSET],
-  ])('a server reads the whole file at its start and at each SIGHUP, %s', async (_, preload) => {
-    const folder = new Folder();
-    folder.write('preload.cjs', preload);
-    const before = `export NODE_OPTIONS='--require ./preload.cjs'; exec ${descriptor}< token`;
-    const server = await folder.start(before, `--token-file ${path}`).serving();
-    expect(await reload(server)).toEqual([RELOADED]);
-    expect(await accepted(server)).toEqual([FIRST]);
-    folder.write('token', `${SECOND}\n${LATER}`);
-    expect(await reload(server)).toEqual([RELOADED]);
-    expect(await accepted(server)).toEqual([SECOND, LATER]);
-  });
-});
-
-/** Python code that takes a write lease on the file `token`, and gives it up when another process opens the file. */
-const TAKE_LEASE = `
-import fcntl, signal
-file = open('token', 'a')
-signal.signal(signal.SIGIO, lambda *_: fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_UNLCK))
-fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
-print('leased', flush=True)
-`;
-const hasLeases = spawnSync('python3', ['-c', TAKE_LEASE], { cwd: temporaryDirectory() }).status === 0;
-
-test.skipIf(!hasLeases)(
-  `SIGHUP reads a regular file on which another process holds a lease${hasLeases ? '' : ' (skipped: Python cannot take a lease here)'}`,
-  async () => {
-    const folder = new Folder();
-    const server = await folder.start('', '--token-file token').serving();
-    folder.write('token', SECOND);
-    // Python runs its signal handlers between statements, so short sleeps make sure that the handler runs soon.
-    const script = `${TAKE_LEASE}import time\nwhile True: time.sleep(0.05)`;
-    await new Program('python3', ['-c', script], { cwd: folder.path }).says('leased');
-    expect(await reload(server)).toEqual([RELOADED]);
-    expect(await accepted(server)).toEqual([SECOND]);
-  },
-);
