@@ -1,7 +1,7 @@
 # Runs three servers that find each other through the DNS name of a headless service. Create their secret first:
 #
-#   kubectl create secret generic g-counter --from-literal=cluster-key=$(openssl rand -hex 32) \
-#     --from-literal=token=$(openssl rand -hex 32)
+#   printf 'cluster-key=%s\ntoken=%s\n' "$(openssl rand -hex 32)" "$(openssl rand -hex 32)" |
+#     kubectl create secret generic g-counter --from-env-file=/dev/stdin
 #
 # Build the image from deploy/Dockerfile, push it to a registry that your nodes can reach, and set `image` below.
 # Pods only read the secret when they start: see docs/operations.md#change-or-upgrade-on-kubernetes.
@@ -51,6 +51,7 @@ spec:
   template:
     metadata:
       labels: { app: g-counter }
+      # The job that scrapes these pods must send a token: see docs/operations.md#monitoring.
       annotations: { prometheus.io/scrape: 'true', prometheus.io/port: '8080' }
     spec:
       # Service links would set variables such as DISCOVERY_PORT=tcp://10.3.0.1:7000, which clash with the server's settings.

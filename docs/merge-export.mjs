@@ -10,7 +10,9 @@ import { text } from 'node:stream/consumers';
 const [file = '', address = ''] = process.argv.slice(2);
 if (!URL.canParse(address)) fail('usage: node merge-export.mjs counters.json http://HOST:PORT');
 const url = new URL(address);
-const { request } = url.protocol === 'https:' ? https : http;
+const { Agent, request } = url.protocol === 'https:' ? https : http;
+// Node's default agent can be set up to use a proxy, which would see the token.
+const agent = new Agent({ keepAlive: true });
 const { TOKEN } = process.env;
 const headers = { 'content-type': 'application/json', ...(TOKEN && { authorization: `Bearer ${TOKEN}` }) };
 
@@ -20,7 +22,7 @@ try {
   for (const [key, { '': floor, ...nodes }] of counters) {
     const path = `${url.pathname.replace(/\/$/, '')}/counter/merge/${encodeURIComponent(key)}`;
     const response = await new Promise((resolve, reject) => {
-      request(url, { method: 'POST', path, headers }, resolve)
+      request(url, { method: 'POST', path, headers, agent }, resolve)
         .on('error', reject)
         .on('socket', (socket) => socket.off('error', close).on('error', close))
         .end(JSON.stringify({ nodes, floor }));

@@ -40,7 +40,7 @@ test('while servers behind a load balancer are killed, every acknowledged increm
     ports.map((port, index) =>
       startServer({
         args: ['--port', `${port}`, '--node-id', `pod-${index}`, '--peers', peers],
-        env: { CLUSTER_KEY: 'the key of these servers' },
+        env: { CLUSTER_KEY: 'the-key-of-these-servers' },
       }),
     ),
   );

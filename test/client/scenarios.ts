@@ -172,11 +172,15 @@ export const scenarios: Readonly<Record<string, (outside: Outside) => Promise<vo
     await client.close();
   },
 
-  async 'an increment without the token rejects with unauthorized, and does not count'({ endpoints }) {
+  async 'an increment and a read without the token reject with unauthorized, and nothing is counted'({
+    endpoints,
+  }) {
     const client = new CounterClient({ endpoints });
     same(await failureOf(client.increment('token')), 'unauthorized');
-    same(await client.read('token'), 0);
-    await client.close();
+    same(await failureOf(client.read('token')), 'unauthorized');
+    const reader = new CounterClient({ endpoints, token: TOKEN });
+    same(await reader.read('token'), 0);
+    await Promise.all([client.close(), reader.close()]);
   },
 
   async 'read and watch throw the error code of the server, such as not_found for an endpoint with a wrong path'({

@@ -10,7 +10,7 @@ import { add, startPrivate, TOKEN, urlOf, valuesAt, WITH_TOKEN } from '../suppor
 import { listen } from '../support/http/proxy.ts';
 import { type Exit, run, temporaryDirectory } from '../support/process/program.ts';
 import { startServer } from '../support/process/server-process.ts';
-import { freePort } from '../support/process/servers.ts';
+import { freePort, nobody } from '../support/process/servers.ts';
 
 /** The long keys make the backup larger than the limit in the test of a failed write. */
 const COUNTS = {
@@ -18,7 +18,7 @@ const COUNTS = {
   'views/tea': 40,
   ...Object.fromEntries(['a', 'b', 'c', 'd', 'e'].map((letter) => [letter.repeat(200), 1])),
 };
-const BACKUP_NAME = /^counters-\d{8}T\d{6}Z\.backup$/;
+const BACKUP_NAME = /^counters-\d{8}T\d{6}Z-\w{6}\.backup$/;
 const SILENT_SUCCESS = { status: 0, stdout: '', stderr: '' };
 
 const server = await startPrivate();
@@ -80,12 +80,39 @@ describe.skipIf(!hasCurl)(`a successful run of the backup script${skipped}`, () 
     expect(await valuesIn(backupOf(job))).toEqual({ likes: 7 });
   });
 
-  test('sends a token with quotes and other special characters unchanged', async () => {
-    const token = 'a"b\'c\\n$HOME`id`%s;@#*&0123456789';
+  test('skips the comments in a token file that was saved on Windows, and sends the symbols of a token unchanged', async () => {
+    const token = '-._~+/0123456789==';
     const job = new BackupJob(urlOf(await startServer({ env: { TOKEN: token } })));
-    job.write(job.tokenFile, `${token}\n`);
+    job.write(job.tokenFile, `\ufeff# production\r\n\r\n#${TOKEN}\r\n${token}\r\n`);
     expect(await job.run()).toEqual(SILENT_SUCCESS);
     expect(await valuesIn(backupOf(job))).toEqual({});
+  });
+
+  test.each(['127.0.0.1', 'localhost', 'LOCALHOST', '127.1'])('does not use a proxy for %s', async (host) => {
+    const job = new BackupJob(`http://${host}:${server.port}`);
+    const url = `http://${await nobody()}`;
+    expect(await job.run({ env: { http_proxy: url, ALL_PROXY: url, NO_PROXY: 'a.test' } })).toEqual(
+      SILENT_SUCCESS,
+    );
+  });
+
+  test('uses the proxy for a server on another machine', async () => {
+    const url = await proxy((_, response) => response.end(BACKUP));
+    const job = new BackupJob('http://count.example.org');
+    expect(await job.run({ env: { http_proxy: url } })).toEqual(SILENT_SUCCESS);
+  });
+
+  test('does not replace a backup of the same second', async () => {
+    const job = new BackupJob(urlOf(server));
+    job.before('date', 'echo 20270102T030405Z; exit');
+    expect(await Promise.all([job.run(), job.run()])).toMatchObject([SILENT_SUCCESS, SILENT_SUCCESS]);
+    expect(Object.keys(job.files())).toEqual(Array(2).fill(expect.stringMatching(BACKUP_NAME)));
+  });
+
+  test('syncs the file before it gets its name, and the folder afterward', async () => {
+    const job = new BackupJob(urlOf(server));
+    job.before('sync', 'echo "$1 with $(ls)"');
+    expect((await job.run()).stdout).toMatch(/^(unfinished\.\w+) with \1\n\. with counters-\S+\n$/);
   });
 
   test('keeps the earlier backups', async () => {
@@ -118,7 +145,7 @@ describe.skipIf(!hasCurl)(`a successful run of the backup script${skipped}`, () 
   test('needs only common tools, and has the token in the arguments of neither curl nor any other program', async () => {
     const job = new BackupJob(urlOf(server));
     const log = join(job.home, 'arguments');
-    for (const tool of ['curl', 'date', 'grep', 'head', 'mktemp', 'mv', 'rm', 'sync', 'tail'])
+    for (const tool of ['curl', 'date', 'grep', 'mktemp', 'mv', 'rm', 'sync', 'tail', 'tr'])
       job.before(tool, `printf '%s\\n' "${tool} $*" >> ${shellWord(log)}`);
     // PATH has only the tools above. Some shells run printf and echo as programs, whose arguments other users can see,
     // so this bash disables both builtins, and the run fails if it uses either one.
@@ -142,6 +169,18 @@ describe.skipIf(!hasCurl)(`the backup script fails, says why, and changes no fil
     const job = new BackupJob(urlOf(server));
     job.write(job.tokenFile, `${TOKEN}-wrong\n`);
     await expectFailure(job, '401');
+  });
+
+  test("if the token's file has only comments", async () => {
+    const job = new BackupJob(urlOf(server));
+    job.write(job.tokenFile, `#${TOKEN}\n`);
+    await expectFailure(job, 'has no token');
+  });
+
+  test.each(['TERM', 'HUP', 'INT'])('if it gets SIG%s during the download', async (signal) => {
+    const job = new BackupJob(await proxy(() => {}));
+    job.before('curl', `kill -s ${signal} $PPID`);
+    await expectFailure(job, 'interrupted');
   });
 
   test('if the server has stopped', async () => {
@@ -177,7 +216,7 @@ describe.skipIf(!hasCurl)(`the backup script fails, says why, and changes no fil
     ['by cron', 'home'],
   ] as const)('if the path of the token is relative, and the script is started %s', async (_, folder) => {
     const job = new BackupJob(urlOf(server));
-    job.edit({ token: '$(head -n 1 token)' });
+    job.edit({ token: '$(first_token < token)' });
     await expectFailure(job, /token.*No such file/, () => job.run({ cwd: job[folder] }));
   });
 

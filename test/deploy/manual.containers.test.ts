@@ -1,7 +1,7 @@
 /** Reads the procedures for Docker and Compose from the manual, and runs them, also with an operator's mistakes. */
 import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { Operator, commandsUnder, installedEnv } from '../support/docs/operator.ts';
+import { CHECK, Operator, commandsUnder, installedEnv } from '../support/docs/operator.ts';
 import { eventually, until } from '../support/eventually.ts';
 import {
   Container,
@@ -15,7 +15,6 @@ import {
 import { Program, run } from '../support/process/program.ts';
 import { freeBasePort } from '../support/process/servers.ts';
 
-const [CHECK] = commandsUnder('operations.md', 'Check a server');
 const [CHECK_TOKENS] = commandsUnder('operations.md', 'Replacing the main token');
 const [BACK_UP] = commandsUnder('backups.md', 'Take a backup');
 const [SERVE_BACKUP] = commandsUnder('backups.md', 'Check a backup');

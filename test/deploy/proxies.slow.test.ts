@@ -34,12 +34,12 @@ class ProxyProcess {
   readonly #port: number;
 
   /** Starts a proxy, and resolves when it forwards requests to the server. */
-  static async start(name: ProxyName, server: ServerProcess): Promise<ProxyProcess> {
+  static async start(name: ProxyName, server: ServerProcess, host = HOST): Promise<ProxyProcess> {
     const port = await freePort();
     const program = startProxy(name, sites[name](port, server.port));
     const proxy = new ProxyProcess(port);
     await eventually(async () => {
-      const { statusCode, socket } = await proxy.ask('GET', '/health').catch((error: unknown) => {
+      const { statusCode, socket } = await proxy.ask('GET', '/health', { host }).catch((error: unknown) => {
         throw new Error(program.stderr, { cause: error });
       });
       socket.unref();
@@ -166,9 +166,8 @@ describe.skipIf(!hasProxy('nginx'))(`nginx${proxySuffix('nginx')}`, () => {
     expect((await server.read(key)).value).toBeGreaterThan(0);
   });
 
-  test('makes every client look local to a server without a token, so that anyone can download /backup', async () => {
-    const server = await startServer({ args: ['--allow-host', HOST] });
-    const proxy = await ProxyProcess.start('nginx', server);
-    expect((await proxy.read('GET', '/backup')).status).toBe(200);
+  test('does not make a caller local to a server without a token, even if the caller names the host localhost', async () => {
+    const proxy = await ProxyProcess.start('nginx', await startServer(), 'localhost');
+    expect((await proxy.read('GET', '/backup', { host: 'localhost' })).body).toContain('"not_local"');
   });
 });

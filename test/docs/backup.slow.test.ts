@@ -19,6 +19,12 @@ test('the backup command saves a file that can be restored', async () => {
   });
 });
 
+test('the backup command saves a file that other users cannot read, and leaves the umask of the shell alone', async () => {
+  const commands = `umask 022; ${BACK_UP} && ls -l *.backup && umask`;
+  const { stdout } = await new Terminal().paste(await startPrivate(), commands);
+  expect(stdout).toMatch(/^-rw-------.*\n0?022\n$/);
+});
+
 test.each([301, 302, 303, 307, 308])(
   'the backup command fails on a redirect with status %i, and leaves no file',
   async (status) => {

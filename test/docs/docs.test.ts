@@ -258,12 +258,8 @@ test('the docs list exactly the routes of the server, and say correctly which of
     const [request = ''] = requestsIn(first);
     const [method, path = ''] = request.split(' ');
     const route = routeOf(path)?.route;
-    const isGuarded = cells.get('token') === 'yes';
-    expect([path, route?.method, route?.access !== undefined && route.access !== 'read']).toEqual([
-      path,
-      method,
-      isGuarded,
-    ]);
+    const mark = route?.access === undefined ? '' : route.access === 'read' ? 'read' : 'yes';
+    expect([path, route?.method, mark]).toEqual([path, method, cells.get('token')]);
     return route?.name ?? '';
   });
   expect(sorted(documented)).toEqual(sorted(routes.map(({ name }) => name)));

@@ -23,7 +23,9 @@ describe.skipIf(!hasChromium)(`forms and beacons${chromiumSuffix}`, () => {
 
   beforeAll(async () => {
     origin = await servePages(documents);
-    const server = await startServer({ args: ['--allow-origin', origin, '--allow-host', NAME] });
+    const server = await startServer({
+      args: ['--allow-origin', origin, '--allow-host', NAME, '--insecure'],
+    });
     url = `http://127.0.0.1:${server.port}`;
     documents['/'] = example?.lines.join('\n').replaceAll('https://HOST', url) ?? '';
     browser = await launchChromium(`--host-resolver-rules=MAP ${NAME} 127.0.0.1`);

@@ -1,24 +1,59 @@
 /** Runs the manual's check of a server, and starts servers with the secrets that the manual and deploy/ create. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { extname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { commandsUnder, installedEnv } from '../support/docs/operator.ts';
+import { CHECK, commandsUnder, installedEnv } from '../support/docs/operator.ts';
 import { add, startPrivate, Terminal, TOKEN } from '../support/docs/terminal.ts';
 import { Program, temporaryDirectory } from '../support/process/program.ts';
 import { startServer } from '../support/process/server-process.ts';
+import { nobody } from '../support/process/servers.ts';
 
 test.each([
-  ['is private by its flag', () => startPrivate(), 401],
-  ['is private by its variable', () => startServer({ env: { TOKEN, PRIVATE: 'yes' } }), 401],
-  ['has a token, but is open', () => startServer({ env: { TOKEN } }), 200],
+  ['is private', () => startPrivate(), 401],
+  ['is public', () => startPrivate('--public'), 200],
+  ['has no token', () => startServer(), 200],
 ])('"Check a server" shows that a server %s', async (_, start, listing) => {
   const server = await start();
   await add(server, { likes: 3 });
-  const [check] = commandsUnder('operations.md', 'Check a server');
-  const { status, stdout } = await new Terminal().paste(server, check);
+  const { status, stdout } = await new Terminal().paste(server, CHECK);
   expect(status).toBe(0);
   expect(stdout).toContain('"value":3,');
   expect(stdout.trim().split('\n').at(-1)).toBe(`listing without a token: ${listing}`);
+});
+
+test.each([
+  ['comments', `# production\n#${'3e9a'.repeat(16)}\n\n  # old\n${TOKEN}\nanother-token-of-the-server\n`],
+  ['the line ends and byte order mark of Windows', `\ufeff# Schlüssel\r\n\r\n${TOKEN}\r\n`],
+  ['the UTF-16 of PowerShell', Buffer.from(`\ufeff${TOKEN}\r\n`, 'utf16le')],
+])('"Check a server" finds the token in a file with %s', async (_, content) => {
+  const terminal = new Terminal();
+  const file = join(terminal.directory, 'token');
+  writeFileSync(file, content);
+  const server = await startServer({ args: ['--token-file', file] });
+  const exit = await terminal.paste(server, `token=$(first_token < token)\n${CHECK}`, { token: '' });
+  expect(exit).toMatchObject({ status: 0, stdout: expect.stringContaining('"value":0,') });
+});
+
+test('"Check a server" shows the token neither to a proxy nor in the arguments of curl', async () => {
+  const proxy = `http://${await nobody()}`;
+  const logging = 'curl() { echo "arguments: $*"; command curl "$@"; }';
+  const variables = { http_proxy: proxy, all_proxy: proxy };
+  const { status, stdout } = await new Terminal().paste(
+    await startPrivate(),
+    `${logging}\n${CHECK}`,
+    variables,
+  );
+  expect([status, stdout]).toEqual([0, expect.stringContaining('arguments: ')]);
+  expect(stdout).not.toContain(TOKEN);
+});
+
+test('no command in the manual, deploy/ or the output of make has a token in its arguments', () => {
+  const files = ['docs', 'deploy', 'src/server/local/make']
+    .flatMap((folder) => readdirSync(folder).map((name) => join(folder, name)))
+    .filter((path) => extname(path) !== '' && !path.endsWith('CHANGELOG.md'));
+  const inArguments = /(?:-H|--header) ["']Authorization: Bearer \$|--oauth2-bearer|--from-literal/;
+  expect(files.filter((path) => inArguments.test(readFileSync(path, 'utf8')))).toEqual([]);
 });
 
 /** Returns the lines of a section of the manual that create files of secrets. */
@@ -28,27 +63,22 @@ const creating = (page: string, heading: string): string =>
     .filter((line) => /^(?:\[ -e |mkdir )/.test(line))
     .join('\n');
 
-/** Returns a command that exports the secret `name` of deploy/kubernetes.yaml, as the comment in that file creates it. */
-const fromKubernetes = (variable: string, name: string): string =>
-  `export ${variable}=${new RegExp(`--from-literal=${name}=(\\$\\(.*?\\))`).exec(readFileSync('deploy/kubernetes.yaml', 'utf8'))?.[1]}`;
+/** The command that prints the secrets for Kubernetes, from the comment in deploy/kubernetes.yaml. */
+const KUBERNETES = /^# +(printf .*) \|$/m.exec(readFileSync('deploy/kubernetes.yaml', 'utf8'))?.[1];
 
 const LIKES = creating('recipes.md', 'Count likes on a page');
 const WITH_TOKENS = '--token-file token --tokens-file tokens';
 
 const SET_UPS = [
-  ['the recipe for likes', LIKES, `--private ${WITH_TOKENS}`],
-  [
-    'Prometheus on a private server',
-    `${LIKES}\necho "$(openssl rand -hex 32) read" >> tokens`,
-    `--private ${WITH_TOKENS}`,
-  ],
+  ['the recipe for likes', LIKES, WITH_TOKENS],
+  ['Prometheus', `${LIKES}\n${commandsUnder('operations.md', 'Monitoring')[0]}`, WITH_TOKENS],
   [
     'the example of restricted tokens',
     `${LIKES}\ncat > tokens <<'END'\n${commandsUnder('operations.md', 'Restricted tokens')[0]}\nEND`,
     WITH_TOKENS,
   ],
   ['a cluster', creating('cluster.md', 'Start one'), '--token-file token --cluster-key-file cluster.key'],
-  ['Docker', `${creating('operations.md', 'Containers')}\nset -a; . ./counter.env`, '--private'],
+  ['Docker', `${creating('operations.md', 'Containers')}\nset -a; . ./counter.env`, ''],
   [
     'Compose',
     creating('operations.md', 'Compose'),
@@ -57,8 +87,8 @@ const SET_UPS = [
   ['Compose on etcd', creating('etcd.md', 'In containers'), '--token-file deploy/secrets/token'],
   [
     'Kubernetes',
-    `${fromKubernetes('TOKEN', 'token')}\n${fromKubernetes('CLUSTER_KEY', 'cluster-key')}`,
-    '--private',
+    `${KUBERNETES} > env\nsed -n 's/^token=//p' env > token; sed -n 's/^cluster-key=//p' env > key`,
+    '--token-file token --cluster-key-file key',
   ],
 ];
 

@@ -116,7 +116,7 @@ function prefixFrom(path: string, name: string): string {
 }
 
 function userFrom(text: string, name: string): NonNullable<GatewayOptions['user']> {
-  const [, user, password] = /^([^:\n]+):([^\n]*)$/.exec(text) ?? [];
+  const [, user, password] = /^([^:\n]+):([^\n]*)$/.exec(text.trimStart()) ?? [];
   if (user !== undefined && password !== undefined) return { name: user, password };
   throw new UsageError(`${name} must hold a user and a password, as USER:PASSWORD`);
 }

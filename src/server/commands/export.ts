@@ -45,8 +45,8 @@ To export directly from etcd, which gives all counters as they were at a single 
 ${helpOf(forEtcd, HELP_COLUMN)}
 
 Try it:
-  (set -C; g-counter-server export --url http://localhost:8080 --format csv > counters.csv)
-  (set -C; g-counter-server export --store etcd://localhost:2379/g-counter > counters.json)`;
+  (set -C; umask 077; g-counter-server export --url http://localhost:8080 --format csv > counters.csv)
+  (set -C; umask 077; g-counter-server export --store etcd://localhost:2379/g-counter > counters.json)`;
 
 /**
  * Runs the `export` command. Rejects with a UsageError for a mistake on the command line, or with an Error that says

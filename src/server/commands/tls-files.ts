@@ -48,7 +48,7 @@ export function certificateAndKey(
     throw new UsageError(`${given.name} requires ${given === certificate ? keyFlag : certFlag}`);
   }
   const { pem: cert, first } = certificatesIn(certificate);
-  const key = privateKey.content();
+  const key = privateKey.filledText().trim();
   if (!first.checkPrivateKey(privateKeyIn(privateKey, key))) {
     throw new UsageError(
       `${privateKey.place} is not the private key for the certificate in ${certificate.place}`,
@@ -94,7 +94,7 @@ const endsOf = (pem = ''): number[] =>
 
 /** Reads a PEM file of certificates, and parses the first. Throws a UsageError if that is not a valid certificate. */
 export function certificatesIn(certificates: NamedFile): { pem: string; first: X509Certificate } {
-  const pem = certificates.content();
+  const pem = certificates.filledText().trim();
   try {
     return { pem, first: new X509Certificate(pem) };
   } catch (error) {

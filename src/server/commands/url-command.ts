@@ -6,7 +6,7 @@ import type { Settings } from '../../common/cli/settings.ts';
 import { nameFault } from '../../common/crdt/names.ts';
 import { systemClock, systemRandom } from '../../common/runtime/system.ts';
 import { RemoteServer } from '../http/remote-server.ts';
-import { serverFlags } from './server-options.ts';
+import { firstTokenIn } from '../../common/cli/secrets.ts';
 
 /**
  * Returns a copy of a flag that cannot be set by an environment variable. Other programs set variables such as URL and
@@ -21,10 +21,12 @@ export const urlFlags = {
   url: withoutVariable(
     flag.text('--url URL', 'the URL of a running server, e.g. http://localhost:8080', urlFrom),
   ),
-  tokens: {
-    ...serverFlags.tokens,
-    help: "a file with the server's main token, if it has one; or set the variable TOKEN",
-  },
+  token: flag.secret(
+    '--token-file PATH',
+    "a file with the server's main token, if it has one; or set the variable TOKEN",
+    'TOKEN',
+    firstTokenIn,
+  ),
 };
 
 export const prefixFlag = (help: string): Flag<string> =>
@@ -34,8 +36,8 @@ export const prefixFlag = (help: string): Flag<string> =>
 export function remoteServerFrom(settings: Settings): RemoteServer | undefined {
   const { url } = settings.valuesOf({ url: urlFlags.url });
   if (url === undefined) return undefined;
-  const { tokens } = settings.valuesOf(urlFlags);
-  return new RemoteServer({ url, token: tokens?.[0], clock: systemClock, random: systemRandom });
+  const { token } = settings.valuesOf(urlFlags);
+  return new RemoteServer({ url, token, clock: systemClock, random: systemRandom });
 }
 
 function urlFrom(text: string, name: string): URL {

@@ -1,7 +1,7 @@
 /**
  * Access control: checks a request's token, `Host` header and origin.
  *
- * If the server has a token, writing requires a token, and with `--private` so does reading. Without a token, only
+ * If the server has a token, writing requires a token, and without `--public` so does reading. Without a token, only
  * clients on this machine may change the cluster or download a backup. A server on a loopback address refuses unknown
  * host names, to prevent DNS rebinding. Web pages of other origins may only use the server if `--allow-origin` lists
  * them.
@@ -19,10 +19,10 @@ import type { Increment } from '../store/store.ts';
 import { type Grant, incrementsOf, type Permission, type Tokens } from './tokens.ts';
 
 export interface Access {
-  /** The tokens that the server accepts, or undefined if anybody may write. */
+  /** The tokens that the server accepts, or undefined if anybody may read and write. */
   readonly tokens: Tokens | undefined;
-  /** Whether readers must present a token too. */
-  readonly isPrivate?: boolean;
+  /** Whether `--public` is set, so that readers need no token although the server has one. */
+  readonly isPublic?: boolean;
   /** Whether `--insecure` is set, so that other machines may use the `local` routes of a server without a token. */
   readonly isInsecure: boolean;
   /** The origins whose pages may use the server, or `*` for all. */
@@ -62,7 +62,7 @@ export function checkHost(
 /**
  * The level of access that a route requires, if the server has a token:
  *
- * - `read`: no token, unless the server is private. The handler checks which counters the token may read.
+ * - `read`: any token, unless the server is public. The handler checks which counters the token may read.
  * - `increment`: any token. The handler checks which counters a restricted token may increment.
  * - `token`: an unrestricted token.
  * - `local`: an unrestricted token. If the server has none, the request must come from this machine.
@@ -104,7 +104,7 @@ function check(
       'this request requires the main token; a restricted token only permits incrementing or reading some counters',
     );
   }
-  if (needed === 'local') checkLocal(access, request, authority);
+  if (needed === 'local') checkLocal(access, request);
   return 'everything';
 }
 
@@ -124,21 +124,22 @@ function grantOf({ tokens }: Access, { headers }: IncomingMessage, query = ''): 
     );
   }
   if (grant !== undefined) return grant;
-  throw presented === '' ? tokenIsMissing() : new ApiError('unauthorized', 'the token is wrong');
+  throw new ApiError('unauthorized', presented === '' ? TOKEN_IS_MISSING : 'the token is wrong');
 }
 
 const tokenIn = (query: string): string =>
   query.includes('token=') ? (new URLSearchParams(query).get('token') ?? '') : '';
 
-const tokenIsMissing = (): ApiError =>
-  new ApiError('unauthorized', 'this request requires the header Authorization: Bearer TOKEN');
+const TOKEN_IS_MISSING = 'this request requires the header Authorization: Bearer TOKEN';
+
+const isPrivate = ({ tokens, isPublic = false }: Access): boolean => tokens !== undefined && !isPublic;
 
 /**
  * Returns what a request may read. That is everything, unless the server is private. On a private server, a request
  * without a token gets no permissions, but `checkRead` still lets it read the counters under `--count-views`.
  */
 function readGrantOf(access: Access, request: IncomingMessage, query: string): Grant {
-  if (!access.isPrivate) return 'everything';
+  if (!isPrivate(access)) return 'everything';
   const isAnonymous = request.headers.authorization === undefined && tokenIn(query) === '';
   return isAnonymous ? NOTHING : grantOf(access, request, query);
 }
@@ -162,7 +163,7 @@ export const isViewed = ({ viewsPrefixes = [] }: Access, key: string): boolean =
  * `?token=…` if the token in the form's `query` may read the counter. Returns undefined if the browser may not see it.
  */
 export function badgeQuery(access: Access, grant: Grant, query: string, key: string): string | undefined {
-  if (!access.isPrivate || isViewed(access, key)) return '';
+  if (!isPrivate(access) || isViewed(access, key)) return '';
   const token = tokenIn(query);
   const canRead =
     grant !== 'everything' && grant.permissions.some((each) => each.action === 'read' && permits(each, key));
@@ -178,7 +179,9 @@ export function checkReadAll(grant: Grant, prefix: string): void {
 function checkReader(grant: Grant, isFor: (permission: Permission) => boolean, what: string): void {
   if (grant === 'everything' || grant.permissions.some((each) => each.action === 'read' && isFor(each)))
     return;
-  if (grant === NOTHING) throw tokenIsMissing();
+  if (grant === NOTHING) {
+    throw new ApiError('unauthorized', `${TOKEN_IS_MISSING}, unless the server is started with --public`);
+  }
   throw new ApiError('forbidden', `this token does not permit ${what}`);
 }
 
@@ -220,14 +223,16 @@ const permits = ({ keyOrPrefix, isPrefix }: Permission, key: string): boolean =>
 
 /**
  * Protects the administrative routes of a server that has no token. Throws an ApiError unless the request comes from
- * this machine and uses a known host name. The host check stops a web page that uses DNS rebinding.
+ * this machine. A proxy on this machine also connects from a loopback address, so a request that says that it has been
+ * forwarded is not local.
  */
-function checkLocal(access: Access, { socket }: IncomingMessage, authority: Authority | undefined): void {
+function checkLocal(access: Access, { socket, headers }: IncomingMessage): void {
   if (access.tokens !== undefined || access.isInsecure) return;
-  if (isLoopback(socket.remoteAddress ?? '')) return checkHost(access, authority, false);
+  const isForwarded = headers.forwarded !== undefined || headers['x-forwarded-for'] !== undefined;
+  if (isLoopback(socket.remoteAddress ?? '') && !isForwarded) return;
   throw new ApiError(
     'not_local',
-    'this server has no token, so it only accepts this request from its own machine; see --token-file',
+    'this server has no token, so it only accepts this request from its own machine, and not through a proxy; see --token-file',
   );
 }
 

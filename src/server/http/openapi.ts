@@ -40,8 +40,8 @@ export function openApiDocument(version: string): Schema {
           type: 'http',
           scheme: 'bearer',
           description:
-            "The server's main token (`--token-file`), if it has one. Increments also accept a restricted token " +
-            '(`--tokens-file`). Reading only requires a token if the server runs with `--private`.',
+            "The server's main token (`--token-file`), if it has one. Reads and increments also accept a restricted token " +
+            '(`--tokens-file`). Reading requires no token if the server runs with `--public`.',
         },
         tokenInQuery: {
           type: 'apiKey',

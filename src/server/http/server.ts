@@ -122,6 +122,7 @@ export class HttpServer {
   /** Undefined while the server starts. */
   #served: Served | undefined;
   #isStopping = false;
+  /** Whether other machines reach the server. Known only when it listens, because its host can be a name. */
   #isReachable = false;
 
   constructor(options: ServerOptions) {
@@ -181,11 +182,6 @@ export class HttpServer {
       transfers: this.#transfers,
       maxMergeBytes: maxMergeBytesOf(maxNodes),
     };
-  }
-
-  /** Whether other machines reach the server. Known only when it listens, because its host can be a name. */
-  get isReachable(): boolean {
-    return this.#isReachable;
   }
 
   /** The size of the unfinished bodies and unread responses that count towards the limits in transfers.ts. */

@@ -60,7 +60,8 @@ export class Tokens {
 
   /** Replaces all tokens. `nowMs` must come from the same clock as the store's. */
   use({ full, restricted = [] }: TokenList, nowMs: number): void {
-    this.#secret = full.join();
+    // The restricted tokens are included, because all main tokens can have been revoked.
+    this.#secret = [...full, ...restricted.map(({ token }) => token)].join();
     const grants = new Map<string, RestrictedGrant>();
     for (const { token, ...permission } of restricted) {
       const digest = this.#digest(token);

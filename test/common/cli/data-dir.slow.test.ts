@@ -61,7 +61,7 @@ describe('a DATA_DIR with unexpanded shell syntax, such as ~, $HOME or quotes', 
 });
 
 describe('an environment variable with quotes around its value', () => {
-  const settings = [{ TOKEN: '"secret"' }, { NODE_ID: "'web'" }];
+  const settings = [{ COUNT_VIEWS: '"views/"' }, { NODE_ID: "'web'" }];
 
   test.each(settings)('is rejected if the data directory is new: %j', (setting) => {
     expect(() => warningsOf({ ...setting, DATA_DIR: 'd' })).toThrow(
@@ -79,11 +79,7 @@ describe('an environment variable with quotes around its value', () => {
     },
   );
 
-  test.each([
-    { CLUSTER: '"shop"' },
-    { CLUSTER_KEY: '"a key of the cluster"' },
-    { STORE: 'etcd://a', TOKEN: '"t"' },
-  ])(
+  test.each([{ CLUSTER: '"shop"' }, { STORE: 'etcd://a', NODE_ID: '"web"' }])(
     'is accepted with a warning by a new server in a cluster or on etcd, because other servers may use the same value: %j',
     (setting) => {
       expect(warningsOf(setting)).toEqual([expect.stringMatching(/^[A-Z_]+ has quotes around it, which is/)]);
@@ -101,7 +97,7 @@ describe('an environment variable with a trailing # comment, which Docker and sy
   });
 
   test('only causes a warning for CLUSTER, because peers may use the same value', () => {
-    const setting = { CLUSTER: 'shop # not the blog', TOKEN: 't', CLUSTER_KEY: 'a key of the cluster' };
+    const setting = { CLUSTER: 'shop # not the blog' };
     expect(warningsOf(setting)).toEqual([expect.stringMatching(/^CLUSTER has a comment after it/)]);
   });
 
@@ -115,7 +111,7 @@ describe('an environment variable with white space around its value', () => {
     { NODE_ID: 'web ' },
     { NODE_ID: ' web' },
     { NODE_ID: 'web\u00a0' },
-    { CLUSTER: 'shop ', TOKEN: 't', CLUSTER_KEY: 'a key of the cluster', DATA_DIR: 'd' },
+    { CLUSTER: 'shop ', DATA_DIR: 'd' },
     { COUNT_VIEWS: 'readme/ ' },
   ];
 
@@ -143,15 +139,15 @@ describe('an environment variable with white space around its value', () => {
   test.each(['etcd://a/likes ', ' etcd://a/likes', 'etcd://a/likes\r', 'disk '])(
     'is rejected for STORE, so that the server does not use a different store by mistake: %j',
     (STORE) => {
-      expect(() => warningsOf({ STORE, TOKEN: 't' })).toThrow('STORE');
+      expect(() => warningsOf({ STORE })).toThrow('STORE');
     },
   );
 
   test.each([
     { PORT: '8081 ' },
-    { TOKEN: 'secret \r\n' },
+    { TOKEN: 'the-token-of-the-server \r\n' },
     { ALLOW_ORIGIN: ' https://example.org ' },
-    { ALLOW_HOST: 'count.example.org ' },
+    { ALLOW_HOST: 'count.example.org ', INSECURE: 'yes' },
     { VERBOSE: 'yes ' },
     { MAX_COUNTERS: ' 10\r' },
   ])('is accepted without a warning for settings where it is harmless: %j', (setting) => {

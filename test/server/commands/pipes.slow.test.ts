@@ -156,7 +156,7 @@ describe.each(Object.entries(WAYS))('with a secret from %s', (_, through) => {
 
   test('export takes the token', async () => {
     const folder = new Folder();
-    const server = await folder.start('', '--token-file token --private').serving();
+    const server = await folder.start('', '--token-file token').serving();
     const [before, path] = through('token');
     const script = `${before}\nexec "$0" export --url http://${addressOf(server)} --token-file ${path}`;
     const args = ['--norc', '-c', script, resolve('bin/g-counter-server')];

@@ -48,9 +48,9 @@ test('a backup under the load of 64 clients has every increment that was acknowl
 });
 
 test('GET /backup requires the token if the server has one', async () => {
-  const server = await startServer({ env: { TOKEN: 'secret' } });
+  const server = await startServer({ env: { TOKEN: 'the-token-of-the-server' } });
   expect((await server.get('/backup')).status).toBe(401);
-  expect((await server.get('/backup', { authorization: 'Bearer secret' })).status).toBe(200);
+  expect((await server.get('/backup', { authorization: 'Bearer the-token-of-the-server' })).status).toBe(200);
 });
 
 test('the server keeps counting and serving backups after a client has disconnected in the middle of a backup', async () => {

@@ -16,7 +16,7 @@ const [OLD, MAIN, KEY, NEW_KEY] = [
   '5d02'.repeat(16),
 ];
 const PUBLIC = '8c3f6a0d9b';
-const COMMENT = '# shared by our three machines';
+const PLACEHOLDER = 'change-me-before-the-launch';
 
 /** The contents of files, by the flag that names each file. */
 type Files = Readonly<Record<string, string>>;
@@ -53,50 +53,21 @@ const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
 /** Each mistake, with its warning, and with a token and a counter that show that the line is still in effect. */
 const MISTAKES: [what: string, files: Files, warning: RegExp, token?: string, counter?: string][] = [
   [
-    'a token that is commented out',
-    { '--token-file': `#${OLD}\n${MAIN}` },
-    /^main token 1 of 2 looks like a comment/,
-    `#${OLD}`,
+    'a placeholder as a token',
+    { '--token-file': `# production\nyour-token-goes-here\n${MAIN}` },
+    /^main token 1 of 2 looks like a placeholder/,
+    'your-token-goes-here',
   ],
   [
-    'a label above the token',
-    { '--token-file': `production:\r\n${MAIN}` },
-    /^main token 1 of 2 looks like a comment/,
-    'production:',
-  ],
-  [
-    'a short token',
-    { '--token-file': 'hunter2' },
-    /^the main token is shorter than 16 characters/,
-    'hunter2',
-  ],
-  [
-    'a variable as the token',
-    { '--token-file': '${SHOP}' },
-    /^the main token looks like a placeholder/,
-    '${SHOP}',
-  ],
-  [
-    'a comment above the cluster key',
-    { '--cluster-key-file': `${COMMENT}\n${KEY}` },
-    /^cluster key 1 of 2 looks like a comment/,
-  ],
-  [
-    'a command as the cluster key',
-    { '--cluster-key-file': '$(openssl rand -hex 32)' },
+    'a placeholder as the cluster key',
+    { '--cluster-key-file': PLACEHOLDER },
     /^the cluster key looks like a placeholder/,
   ],
   [
-    'a short token that reads all counters',
-    { '--tokens-file': `${PUBLIC} increment likes/\n${PUBLIC} read` },
-    /^--tokens-file, line 2: the token is shorter/,
-    PUBLIC,
-  ],
-  [
-    'a variable as a restricted token',
-    { '--tokens-file': '${SHOP} increment likes/' },
+    'a missing value as a restricted token',
+    { '--tokens-file': 'null increment likes/' },
     /^--tokens-file, line 1: the token looks like a placeholder/,
-    '${SHOP}',
+    'null',
   ],
   ...[
     ['a comment', 'likes/ # badges'],
@@ -126,39 +97,39 @@ describe.each(['at the start', 'after SIGHUP'])('%s', (when) => {
   test.each(MISTAKES)(
     '%s gets one warning that names a section of the manual and quotes no secret, and the line stays in effect',
     async (_, files, warning, token = MAIN, counter = 'likes/tea') => {
-      const server = await serverWith(files, '--private');
+      const server = await serverWith(files);
       expect(await server.increment(counter, 1, bearer(token))).toBe(1);
       expect(warningsOf(server)).toEqual([expect.stringMatching(warning)]);
       const [, page = '', anchor] = /see (docs\/\S+)#(\S+)$/.exec(warningsOf(server).join()) ?? [];
       expect(anchorsOf(textOf(page))).toContain(anchor);
       const parts = [OLD, MAIN, KEY].map((secret) => secret.slice(0, 8));
-      for (const secret of [...parts, token, PUBLIC, 'three machines', 'openssl', 'SHOP', 'likes/'])
+      for (const secret of [...parts, token, PUBLIC, PLACEHOLDER, 'likes/'])
         expect(server.stderr).not.toContain(secret);
     },
   );
 
-  test('a permission to read gets a warning on a server that is not private', async () => {
-    const server = await serverWith({ '--tokens-file': `${PUBLIC} read likes/` });
-    expect(warningsOf(server)).toEqual([expect.stringContaining('docs/operations.md#make-a-server-private')]);
+  test('a permission to read gets a warning on a server that is public', async () => {
+    const server = await serverWith({ '--tokens-file': `${PUBLIC} read likes/` }, '--public');
+    expect(warningsOf(server)).toEqual([expect.stringContaining('docs/operations.md#make-a-server-public')]);
   });
 });
 
 /** The manual's two procedures. Each has the key of each server, and the lines of a server's file after each step. */
 const PROCEDURES: [name: string, ownKeys: string[], steps: ((ownKey: string) => string[])[]][] = [
-  ['the comment is deleted from files that share a good key', [KEY, KEY, KEY], [(ownKey) => [ownKey]]],
+  ['the placeholder is deleted from files that share a good key', [KEY, KEY, KEY], [(ownKey) => [ownKey]]],
   [
-    'the three steps replace files that only share the comment',
+    'the three steps replace files that only share the placeholder',
     [KEY, OLD, MAIN],
-    [(ownKey) => [COMMENT, ownKey, NEW_KEY], (ownKey) => [NEW_KEY, COMMENT, ownKey], () => [NEW_KEY]],
+    [(ownKey) => [PLACEHOLDER, ownKey, NEW_KEY], (ownKey) => [NEW_KEY, PLACEHOLDER, ownKey], () => [NEW_KEY]],
   ],
 ];
 
 test.each(PROCEDURES)(
-  'a cluster under load counts exactly, and then refuses a peer that only knows the comment in its key file, after %s',
+  'a cluster under load counts exactly, and then refuses a peer that only knows the placeholder in its key file, after %s',
   async (_, ownKeys, steps) => {
     const members: { server: ServerProcess; write: (files: Files) => void; ownKey: string }[] = [];
     for (const [index, ownKey] of ownKeys.entries()) {
-      const { args, write } = filesWith({ '--cluster-key-file': `${COMMENT}\n${ownKey}` });
+      const { args, write } = filesWith({ '--cluster-key-file': `${PLACEHOLDER}\n${ownKey}` });
       const peers = members.slice(0, 1).flatMap(({ server }) => ['--peers', addressOf(server)]);
       members.push({ server: await deaf(`member-${index}`, ...args, ...peers), write, ownKey });
     }
@@ -192,7 +163,7 @@ test.each(PROCEDURES)(
     await eventually(async () => expect(await values()).toEqual(servers.map(() => acknowledged)));
     for (const server of servers) expect((await reload(server)).join()).not.toContain('cluster key');
 
-    const { args } = filesWith({ '--cluster-key-file': COMMENT });
+    const { args } = filesWith({ '--cluster-key-file': PLACEHOLDER });
     const stranger = await deaf('stranger', ...args, '--peers', servers.map(addressOf).join());
     await until(() => warningsOf(stranger).filter((warning) => warning.includes('is refused')).length >= 3);
     expect(await peersOf(stranger)).toEqual([]);

@@ -1,6 +1,6 @@
 /** Tests the server as a process: its command line, its environment variables, signals and its log. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { hasIpv6 } from '../../support/process/host-names.ts';
@@ -77,7 +77,7 @@ test('SIGHUP does not terminate a server that is starting, serving or stopping, 
   });
   await waiting.until(() => waiting.stderr.includes('waiting for it'));
   const tokenFile = join(temporaryDirectory(), 'token');
-  writeFileSync(tokenFile, 'secret');
+  writeFileSync(tokenFile, 'the-token-of-the-server');
   const withFile = await startServer({ args: ['--token-file', tokenFile] });
   withFile.signal('SIGHUP');
   await withFile.until(() => withFile.stderr.includes('has been read again'));
@@ -92,51 +92,24 @@ test('SIGHUP does not terminate a server that is starting, serving or stopping, 
   }
 });
 
-describe('a server on etcd', () => {
-  /** Resolves with the warnings about access. They come before the server waits for etcd, so this needs none. */
-  async function warningsWith(host: string, env: Readonly<Record<string, string>> = {}): Promise<unknown[]> {
-    const args = ['--port', '0', '--host', host, '--store', `etcd://${await nobody()}`];
-    const server = new ServerProcess({ isBare: true, args, env });
-    await server.until(() => server.stderr.includes('waiting for it'));
-    await server.kill('SIGTERM');
-    return server.notes.filter(({ message }) => String(message).includes('--token-file'));
-  }
+describe('the data directory', () => {
+  const modeOf = (path: string): number => statSync(path).mode & 0o777;
 
-  test('that other machines can reach starts without a token, and warns once that anybody can change counters', async () => {
-    expect(await warningsWith('0.0.0.0')).toMatchObject([
-      { level: 'warning', message: expect.stringContaining('anybody can change') },
-    ]);
+  test('has mode 700 if the server or restore creates it, and missing parents get the usual mode', async () => {
+    const root = temporaryDirectory();
+    const server = await startServer({ dataDir: join(root, 'new/data') });
+    writeFileSync(join(root, 'backup'), (await server.get('/backup')).body);
+    const script = 'mkdir usual && "$0" restore restored < backup';
+    await run('sh', ['-c', script, resolve('bin/g-counter-server')], { cwd: root });
+    expect([server.dataDir, join(root, 'restored')].map(modeOf)).toEqual([0o700, 0o700]);
+    expect(modeOf(join(root, 'new'))).toBe(modeOf(join(root, 'usual')));
   });
 
-  test('does not warn about access if it has a token, or only listens on a loopback address', async () => {
-    expect(await warningsWith('0.0.0.0', { TOKEN: 'secret' })).toEqual([]);
-    expect(await warningsWith('127.0.0.1')).toEqual([]);
-    expect(await warningsWith('localhost')).toEqual([]);
-  });
-});
-
-describe('a server on a disk', () => {
-  const CLUSTER_KEY = '0123456789abcdef';
-  test.each([
-    [
-      'warns once about access if other machines can reach it with only a cluster key',
-      '0.0.0.0',
-      { CLUSTER_KEY },
-      1,
-    ],
-    ['does not warn with a token', '0.0.0.0', { TOKEN: 'secret' }, 0],
-    ['does not warn with a token and a cluster key', '0.0.0.0', { TOKEN: 'secret', CLUSTER_KEY }, 0],
-    ['does not warn with --insecure', '0.0.0.0', { INSECURE: 'yes' }, 0],
-    ['does not warn with --insecure and a cluster key', '0.0.0.0', { INSECURE: 'yes', CLUSTER_KEY }, 0],
-    ['does not warn on a loopback address', '127.0.0.1', { CLUSTER_KEY }, 0],
-    ['does not warn on localhost', 'localhost', {}, 0],
-  ])('%s', async (_, host, env, count) => {
-    const args = ['--port', '0', '--host', host, '--data-dir', temporaryDirectory(), '--disable-discovery'];
-    const server = await startServer({ isBare: true, args, env });
-    await server.kill('SIGTERM');
-    expect(server.notes.filter(({ message }) => String(message).includes('anybody can change'))).toHaveLength(
-      count,
-    );
+  test('keeps its mode if it exists', async () => {
+    const dataDir = temporaryDirectory();
+    chmodSync(dataDir, 0o750);
+    await startServer({ dataDir });
+    expect(modeOf(dataDir)).toBe(0o750);
   });
 });
 
@@ -148,14 +121,14 @@ describe('environment variables', () => {
       HOST: '127.0.0.1',
       NODE_ID: 'anna',
       DATA_DIR: dataDir,
-      TOKEN: 'secret',
+      TOKEN: 'the-token-of-the-server',
       ALLOW_ORIGIN: 'https://a.example',
       MAX_COUNTERS: '1',
       IDLE_TIMEOUT_S: '620',
       VERBOSE: 'yes',
     };
     const server = await startServer({ isBare: true, dataDir, env });
-    const authorization = 'Bearer secret';
+    const authorization = 'Bearer the-token-of-the-server';
     expect(errorOf(await server.post('/counter/incr/k'))).toBe('401 unauthorized');
     expect(await server.increment('k', 1, { authorization, origin: 'https://a.example' })).toBe(1);
     expect(await server.sync('k', { authorization })).toEqual(new Map([['anna', 1]]));

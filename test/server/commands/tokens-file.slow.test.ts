@@ -160,7 +160,7 @@ test('the main token can be rotated with SIGHUP, both tokens work while both are
 });
 
 test('a cluster key that is added with SIGHUP lets a server join that has only the new key', async () => {
-  const [old, next] = ['the old key of the cluster', 'the new key of the cluster'];
+  const [old, next] = ['81bf'.repeat(16), '5d02'.repeat(16)];
   const [file, newFile] = [new TokensFile(old), new TokensFile(next)];
   const member = await network();
   const a = await member('a', '--cluster-key-file', file.path);
@@ -189,12 +189,12 @@ describe('an invalid tokens file', () => {
     [
       'a token with characters outside ASCII',
       ['sécret increment likes/'],
-      ', line 1: a token must be 1 to 256 printable ASCII characters',
+      ', line 1: a token can only have ASCII letters',
     ],
     [
       'a token that is too long',
       [`${'secret'.repeat(43)} increment likes/`],
-      ', line 1: a token must be 1 to 256 printable',
+      ', line 1: a token must have 1 to 256 characters',
     ],
     [
       'a prefix that is too long',
@@ -224,7 +224,7 @@ describe('an invalid tokens file', () => {
       message: expect.stringContaining(`--tokens-file ${file.path}${why}`),
     });
     expect(() => tokensIn(file, FULL)).toThrow(refusal);
-    expect(() => tokensIn(file, FULL)).not.toThrow(/secret|sécret|c47dc47d|likes/);
+    expect(() => tokensIn(file, FULL)).not.toThrow(/(?<!create a )secret|sécret|c47dc47d|likes/);
   });
 
   test('is refused if there is no main token, because everybody could then increment anyway', () => {

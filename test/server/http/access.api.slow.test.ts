@@ -1,4 +1,4 @@
-/** Tests access control: writes require the token, and web pages of other origins are refused unless allowed. */
+/** Tests access control: requests require the token, and web pages of other origins are refused unless allowed. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -17,7 +17,9 @@ const writes: readonly (readonly [
   ['a merge', (server, headers) => server.post('/counter/merge/k', { nodes: { other: 1 } }, headers)],
 ];
 
-const token = 'a-token/with+every=thing~7';
+const token = 'a-token/with+every_thing.~7=';
+
+const authorized = { authorization: `Bearer ${token}` };
 
 describe('a server with a token', () => {
   let server: ServerProcess;
@@ -36,7 +38,7 @@ describe('a server with a token', () => {
     const answer = await ask(server, {});
     expect(errorOf(answer)).toBe('401 unauthorized');
     expect(answer.headers['www-authenticate']).toBe('Bearer');
-    expect((await server.read('k')).value).toBe(0);
+    expect((await server.read('k', authorized)).value).toBe(0);
   });
 
   test.each(
@@ -48,15 +50,8 @@ describe('a server with a token', () => {
       .flatMap((header) => guarded.map(([name, ask]) => [header, name, ask] as const)),
   )('responds with 401 to the incorrect Authorization header %j on %s', async (authorization, _, ask) => {
     expect(errorOf(await ask(server, { authorization }))).toBe('401 unauthorized');
-    expect((await server.read('k')).value).toBe(0);
+    expect((await server.read('k', authorized)).value).toBe(0);
   });
-
-  test.each(['/counter/k', '/counters', '/health', '/metrics', '/'])(
-    'serves GET %s without the token',
-    async (path) => {
-      expect((await server.get(path)).status).toBe(200);
-    },
-  );
 
   test.each(['Bearer', 'bearer', 'BEARER '])(
     'accepts increments, batches, merges and syncs with the token after the authorization scheme %j',
@@ -77,10 +72,13 @@ describe('a server with a token', () => {
 
 test('the token in the file takes precedence over the one in the environment', async () => {
   const file = join(temporaryDirectory(), 'token');
-  writeFileSync(file, 'of-file');
-  const server = await startServer({ args: ['--token-file', file], env: { TOKEN: 'of-environment' } });
-  expect(await server.increment('k', 1, { authorization: 'Bearer of-file' })).toBe(1);
-  const other = { authorization: 'Bearer of-environment' };
+  writeFileSync(file, 'the-token-of-the-file');
+  const server = await startServer({
+    args: ['--token-file', file],
+    env: { TOKEN: 'the-token-of-the-environment' },
+  });
+  expect(await server.increment('k', 1, { authorization: 'Bearer the-token-of-the-file' })).toBe(1);
+  const other = { authorization: 'Bearer the-token-of-the-environment' };
   expect(errorOf(await server.post('/counter/incr/k', {}, other))).toBe('401 unauthorized');
 });
 

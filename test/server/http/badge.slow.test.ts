@@ -206,7 +206,7 @@ test('views stop creating counters at half of --max-counters, while increments a
 });
 
 test('/robots.txt disallows /views/, and needs no token even on a private server', async () => {
-  const guarded = await startServer({ args: ['--private'], env: { TOKEN: 'secret' } });
+  const guarded = await startServer({ env: { TOKEN: 'the-token-of-the-server' } });
   expect(await guarded.get('/robots.txt')).toMatchObject({
     status: 200,
     body: 'User-agent: *\nDisallow: /views/\n',

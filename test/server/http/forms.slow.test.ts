@@ -88,12 +88,15 @@ describe('a form or a beacon from a web page', () => {
   });
 
   test('gets 401 from a server with a token, even if the token is a field of the form', async () => {
-    const guarded = await startServer({ args: ['--allow-origin', FRIEND], env: { TOKEN: 'secret' } });
+    const guarded = await startServer({
+      args: ['--allow-origin', FRIEND],
+      env: { TOKEN: 'the-token-of-the-server' },
+    });
     const answer = await guarded.ask(
       'POST',
       '/counter/incr/k',
       { 'content-type': FORM, origin: FRIEND },
-      'token=secret',
+      'token=the-token-of-the-server',
     );
     expect(errorOf(answer)).toBe('401 unauthorized');
   });

@@ -10,7 +10,7 @@ import { startServer } from '../../support/process/server-process.ts';
 const server = await startServer({
   args: ['--count-views', 'views/', '--count-views', 'readme/', '--allow-origin', 'https://a.example'].concat(
     ['--allow-origin', 'https://b.example', '--allow-host', 'a.example', '--allow-host', 'b.example'],
-    ['--max-nodes', '7', '--max-nodes', '8', '--count-views', 'pages/*'],
+    ['--max-nodes', '7', '--max-nodes', '8', '--count-views', 'pages/*', '--insecure'],
   ),
 });
 const value = async (key: string): Promise<number> => (await server.read(key)).value;

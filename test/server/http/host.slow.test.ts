@@ -1,16 +1,13 @@
 /** Tests the checks of the Host and Origin headers, including DNS rebinding and proxies that terminate TLS. */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { errorOf, lastResponse } from '../../support/http/api-error.ts';
 import { exchange, requestText } from '../../support/http/connection.ts';
 import { openHttpServer } from '../../support/http/http-server.ts';
-import { temporaryDirectory } from '../../support/process/program.ts';
-import { type HttpResponse, startServer } from '../../support/process/server-process.ts';
+import { startServer } from '../../support/process/server-process.ts';
 
 const [alone, named] = await Promise.all([
   startServer(),
-  startServer({ args: ['--allow-host', 'count.example, Other.Example.'] }),
+  startServer({ args: ['--allow-host', 'count.example, Other.Example.', '--insecure'] }),
 ]);
 
 describe('a server that listens on a loopback address', () => {
@@ -111,18 +108,6 @@ describe('a server that listens on 0.0.0.0', () => {
   test('accepts any Host header by default', async () => {
     const server = await startServer({ args });
     expect((await server.get('/health', { host: 'any.example' })).status).toBe(200);
-  });
-
-  test('refuses /register and /remove-peer with 421 for a Host that is not local, if it has no token', async () => {
-    const key = join(temporaryDirectory(), 'key');
-    writeFileSync(key, 'sixteen characters or more');
-    const server = await startServer({ args: ['--host', '0.0.0.0', '--cluster-key-file', key] });
-    for (const path of ['/register', '/remove-peer']) {
-      const ask = (host: string): Promise<HttpResponse> =>
-        server.post(path, { id: 'x' }, { host, origin: `http://${host}` });
-      expect(errorOf(await ask('evil.example:8080'))).toBe('421 unknown_host');
-      expect(errorOf(await ask('localhost:8080'))).toBe('400 invalid_id');
-    }
   });
 
   test('accepts only the listed names and IP addresses as the Host if ALLOW_HOST is set', async () => {

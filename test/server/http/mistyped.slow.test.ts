@@ -7,10 +7,10 @@ import { errorOf } from '../../support/http/api-error.ts';
 import { exchangeBytes } from '../../support/http/connection.ts';
 import { startServer } from '../../support/process/server-process.ts';
 
-const server = await startServer({ env: { TOKEN: 'secret' } });
+const server = await startServer({ env: { TOKEN: 'the-token-of-the-server' } });
 
 const ask = (method: string, path: string, headers: Record<string, string> = {}, body?: string) =>
-  server.ask(method, path, { authorization: 'Bearer secret', ...headers }, body);
+  server.ask(method, path, { authorization: 'Bearer the-token-of-the-server', ...headers }, body);
 
 const ofAmount = [
   'by=5',
@@ -93,7 +93,7 @@ test('a wrong token gets a different error message than a missing or malformed A
     [
       {},
       { authorization: 'Bearer wrong' },
-      { authorization: 'secret' },
+      { authorization: 'the-token-of-the-server' },
       { authorization: 'Basic c2VjcmV0' },
     ].map(async (headers) => (await server.ask('POST', '/increment', headers)).body),
   );

@@ -1,4 +1,4 @@
-/** Tests --private: a client without a token for a counter can learn neither its key nor its value. */
+/** Tests a private server: a client without a token for a counter can learn neither its key nor its value. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -8,6 +8,7 @@ import { temporaryDirectory } from '../../support/process/program.ts';
 import { type HttpResponse, startServer, unserved } from '../../support/process/server-process.ts';
 
 const FULL = 'the-token-of-the-server';
+const SCRAPER = 'the-token-of-a-scraper';
 const bearing = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
 
 const tokensFile = join(temporaryDirectory(), 'tokens');
@@ -17,13 +18,13 @@ writeFileSync(
     'page increment:1 likes/',
     'page read likes/',
     'one read-key signups',
-    'scraper read',
+    `${SCRAPER} read`,
     'everywhere increment readme/',
     'counts increment ',
   ].join('\n') + 'signups',
 );
 const server = await startServer({
-  args: ['--private', '--tokens-file', tokensFile, '--count-views', 'readme/'],
+  args: ['--tokens-file', tokensFile, '--count-views', 'readme/'],
   env: { TOKEN: FULL },
 });
 
@@ -113,8 +114,8 @@ test.each([
   ['page', '/metrics?counters=likes/', 403],
   ['one', '/counter/signups', 200],
   ['one', '/counters?prefix=signups', 403],
-  ['scraper', '/metrics?counters=', 200],
-  ['scraper', '/counters', 200],
+  [SCRAPER, '/metrics?counters=', 200],
+  [SCRAPER, '/counters', 200],
   ['counts', '/counter/signups', 403],
   ['wrong', '/counter/likes%2Fa', 401],
   [FULL, '/counters', 200],
@@ -127,7 +128,7 @@ test.each([
 
 test('a token that may only read gets 403 for an increment', async () => {
   expect(errorOf(await server.post('/counter/incr/signups', {}, bearing('one')))).toBe('403 forbidden');
-  expect(errorOf(await server.post('/counter/incr/signups', {}, bearing('scraper')))).toBe('403 forbidden');
+  expect(errorOf(await server.post('/counter/incr/signups', {}, bearing(SCRAPER)))).toBe('403 forbidden');
 });
 
 test('a token that may increment but not read still gets the new value in the response to its increment', async () => {

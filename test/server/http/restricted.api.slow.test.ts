@@ -13,13 +13,15 @@ import { EventStream } from '../../support/http/event-stream.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
 import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 
+const MAIN = 'the-token-of-the-server';
+
 const bearing = (token: string) => ({ authorization: `Bearer ${token}` });
 const LINES = ['page increment:3 likes/', 'other increment likes/', 'shop increment orders/'];
 
 async function serverWith(lines: readonly string[], ...args: string[]) {
   const file = join(temporaryDirectory(), 'tokens');
   writeFileSync(file, lines.join('\n'));
-  const started = await startServer({ args: ['--tokens-file', file, ...args], env: { TOKEN: 'main' } });
+  const started = await startServer({ args: ['--tokens-file', file, ...args], env: { TOKEN: MAIN } });
   const replace = async (...others: string[]): Promise<void> => {
     writeFileSync(file, others.join('\n'));
     started.signal('SIGHUP');
@@ -70,8 +72,8 @@ describe('the idempotency keys of a restricted token', () => {
 
   test('let each token count an identical request once, unless the main token has sent that request first', async () => {
     const values = [];
-    for (const token of ['page', 'other', 'main']) values.push(await add(token, 'likes/same', 'same'));
-    for (const token of ['main', 'page']) values.push(await add(token, 'likes/same', 'again'));
+    for (const token of ['page', 'other', MAIN]) values.push(await add(token, 'likes/same', 'same'));
+    for (const token of [MAIN, 'page']) values.push(await add(token, 'likes/same', 'again'));
     expect(values).toEqual([1, 2, 3, 4, 4]);
   });
 
@@ -110,15 +112,15 @@ describe('the idempotency keys of a restricted token', () => {
 describe('a revoked token', () => {
   test('has its event streams closed, as does a token that may now read less, while other tokens keep their streams', async () => {
     const lines = ['gone read orders/', 'narrowed read orders/', 'kept read orders/'];
-    const { server: own, replace } = await serverWith(lines, '--private');
+    const { server: own, replace } = await serverWith(lines);
     const open = async (token: string) => {
       const stream = await EventStream.open(own.port, `?prefix=orders/&token=${token}`);
       expect(await stream.next()).toMatchObject({ type: 'reset' });
       return stream;
     };
     const [gone, narrowed, kept] = [await open('gone'), await open('narrowed'), await open('kept')];
-    await replace('narrowed read orders/old/', 'kept read');
-    await own.increment('orders/new', 1, bearing('main'));
+    await replace('narrowed read orders/old/', 'kept read ord');
+    await own.increment('orders/new', 1, bearing(MAIN));
     expect([await gone.next(), await narrowed.next()]).toEqual([undefined, undefined]);
     expect(await kept.nextCounter()).toMatchObject({ key: 'orders/new' });
   });

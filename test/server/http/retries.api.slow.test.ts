@@ -11,7 +11,7 @@ import { objectFrom } from '../../support/json.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
 import { startServer } from '../../support/process/server-process.ts';
 
-const SERVER_TOKEN = 'main';
+const SERVER_TOKEN = 'the-token-of-the-server';
 const COUNTERS = ['orders/eu', 'orders/us'];
 
 interface Request {

@@ -13,7 +13,7 @@ import { startServer } from '../../support/process/server-process.ts';
 type Headers = Readonly<Record<string, string>>;
 
 const FULL = 'the-token-of-the-server';
-const ofLikes = 'a-token/with+every=thing~7';
+const ofLikes = 'a-token/with+every_thing.~7=';
 const ofTwo = 'a-token-with-two-prefixes';
 const ofPage = 'a-token-with-limits';
 const ofDefault = 'a-token-for-the-shared-counter';
@@ -273,7 +273,7 @@ test('no token appears in the log, the metrics or error responses', async () => 
       bodies.push((await server.post(path, { amount: 0 }, bearing(token))).body);
     }
   }
-  const { body } = await server.get('/metrics?counters=');
+  const { body } = await server.get('/metrics?counters=', bearing(FULL));
   const said = [server.stderr, ...bodies, body].join('\n');
   expect(said).toContain('POST /counter/incr/other 403');
   for (const token of [ofLikes, ofTwo, FULL]) expect(said).not.toContain(token);

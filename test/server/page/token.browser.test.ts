@@ -5,7 +5,7 @@ import { eventually } from '../../support/eventually.ts';
 import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
 import { startServer } from '../../support/process/server-process.ts';
 
-const TOKEN = '!the-right-token~';
+const TOKEN = '+the-right-token~=';
 
 async function enter(page: Page, token: string) {
   await page.locator('#token').fill(token);
@@ -48,7 +48,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     ['more characters than fit in a request', 'x'.repeat(20_000)],
   ])('that has %s', (_, wrong) => {
     test('is asked for again on a private server, also after a reload', async () => {
-      const { page } = await open('--private');
+      const { page } = await open();
       await enter(page, wrong);
       await expectRefusal(page);
       await page.reload();
@@ -57,8 +57,8 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
       expect(await addOne(page)).toBe('');
     });
 
-    test('is asked for again at the first increment if it was stored in the tab, and counts nothing', async () => {
-      const { server, page } = await open();
+    test('is asked for again at the first increment on a public server if it was stored in the tab, and counts nothing', async () => {
+      const { server, page } = await open('--public');
       await page.evaluate(`sessionStorage.setItem('token', ${JSON.stringify(wrong)})`);
       await page.reload();
       expect(await addOne(page)).toBe('the token is wrong');

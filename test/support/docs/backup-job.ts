@@ -38,7 +38,11 @@ export class BackupJob {
     chmodSync(this.#root, 0o755);
     this.write(this.tokenFile, `${TOKEN}\n`);
     this.write(this.script, readFileSync('deploy/backup.sh', 'utf8'));
-    this.edit({ folder: shellWord(this.folder), url, token: `$(head -n 1 ${shellWord(this.tokenFile)})` });
+    this.edit({
+      folder: shellWord(this.folder),
+      url,
+      token: `$(first_token < ${shellWord(this.tokenFile)})`,
+    });
   }
 
   /** Changes settings in the copy of the script. Throws unless exactly one line begins with each setting's name. */

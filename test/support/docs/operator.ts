@@ -22,6 +22,9 @@ export function commandsUnder(page: string, heading: string): [string, ...string
   return [first, ...others];
 }
 
+/** The shell functions that the manual's commands use, and the check that ends every procedure. */
+export const [FUNCTIONS, CHECK = 'false'] = commandsUnder('operations.md', 'Check a server');
+
 /** Returns an environment in which the manual's commands find this checkout as the globally installed package. */
 export function installedEnv(): NodeJS.ProcessEnv {
   const prefix = temporaryDirectory();
@@ -76,13 +79,12 @@ export class Operator {
     // A command that names no project must not fall back to the developer's project.
     const env = {
       ...process.env,
-      no_proxy: '*',
       COMPOSE_PROJECT_NAME: this.#prefix,
       ...ports,
       ...ETCD_IMAGES,
       ...variables,
     };
-    return run('sh', ['-c', script], { cwd: this.directory, env });
+    return run('sh', ['-c', `${FUNCTIONS}\n${script}`], { cwd: this.directory, env });
   }
 
   /** Runs commands like `attempt`, and resolves with their output. Rejects if they fail. */

@@ -4,13 +4,13 @@ import { join, resolve } from 'node:path';
 import { counterFrom, listFrom, objectFrom } from '../json.ts';
 import { type Exit, run, temporaryDirectory } from '../process/program.ts';
 import { jsonOf, type ServerProcess, startServer } from '../process/server-process.ts';
-import { installedEnv } from './operator.ts';
+import { FUNCTIONS, installedEnv } from './operator.ts';
 
 export const TOKEN = '0123456789abcdef'.repeat(4);
 export const WITH_TOKEN = { authorization: `Bearer ${TOKEN}` };
 
 export const startPrivate = (...args: string[]): Promise<ServerProcess> =>
-  startServer({ args: ['--private', ...args], env: { TOKEN } });
+  startServer({ args, env: { TOKEN } });
 
 export const urlOf = ({ port }: ServerProcess): string => `http://127.0.0.1:${port}`;
 
@@ -44,6 +44,7 @@ export class Terminal {
   ): Promise<Exit> {
     const url = urlOf(server);
     const env = { ...this.#env, url, token: TOKEN, ...variables };
-    return run('sh', ['-c', commands.replaceAll('http://localhost:8080', url)], { cwd: this.directory, env });
+    const script = `${FUNCTIONS}\n${commands.replaceAll('http://localhost:8080', url)}`;
+    return run('sh', ['-c', script], { cwd: this.directory, env });
   }
 }

@@ -100,7 +100,7 @@ export function ensureImage(
 
 /** The programs that the Dockerfile and the manual's procedures run in the image. */
 const BASE_PROGRAMS =
-  'chmod chown cp find gzip head ls mkdir mktemp mv node rm rmdir sh sync tar touch'.split(' ');
+  'chmod chown cp find grep gzip head ls mkdir mktemp mv node rm rmdir sh sync tar touch tr'.split(' ');
 
 /** Creates the base image from this machine's programs, unless it exists. */
 export const ensureBase = (): (() => void) => ensureImage(BASE, BASE_PROGRAMS);
@@ -192,13 +192,13 @@ export class Container {
 
   /** Resolves with the value of a counter, or with undefined if the server does not respond with 200. */
   async value(key: string): Promise<number | undefined> {
-    const answer = await this.#fetch(`/counter/${key}`);
+    const answer = await this.#read(key);
     return answer?.status === 200 ? numberFrom(objectFrom(parseJson(answer.body))['value']) : undefined;
   }
 
   /** Resolves with the replica ids that have a total in a counter. */
   async replicas(key: string): Promise<string[]> {
-    const answer = await this.#fetch(`/counter/${key}`);
+    const answer = await this.#read(key);
     return Object.keys(objectFrom(objectFrom(parseJson(answer?.body ?? ''))['nodes']));
   }
 
@@ -222,6 +222,10 @@ export class Container {
         .then((answer) => answer.text())
         .then(console.log);`;
     return numberFrom(objectFrom(parseJson(await this.evaluate(script)))['new_value']);
+  }
+
+  #read(key: string): Promise<{ status: number; body: string } | undefined> {
+    return this.#fetch(`/counter/${key}`, { headers: { authorization: `Bearer ${this.#token()}` } });
   }
 
   async #fetch(path: string, init: RequestInit = {}): Promise<{ status: number; body: string } | undefined> {

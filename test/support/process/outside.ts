@@ -28,5 +28,5 @@ export interface Outside {
   shows(values: readonly (readonly [key: string, value: number])[]): Promise<void>;
 }
 
-/** The token that the servers require for increments. */
-export const TOKEN = 'secret';
+/** The token that the servers require. */
+export const TOKEN = 'the-token-of-the-servers';

@@ -75,6 +75,12 @@ export class ServerProcess extends Program {
     return this.#port;
   }
 
+  /** The header with the server's main token from the variable TOKEN, or no header if that variable is not set. */
+  get authorization(): Headers {
+    const token = this.#settings.env?.['TOKEN'];
+    return token === undefined ? {} : { authorization: `Bearer ${token}` };
+  }
+
   /** The server's log lines, parsed as JSON objects. */
   get notes(): readonly Readonly<Record<string, unknown>>[] {
     return this.lines.map((line) => objectFrom(parseJson(line)));
@@ -145,8 +151,8 @@ export class ServerProcess extends Program {
     return numberFrom(objectFrom(jsonOf(answer))['new_value']);
   }
 
-  async read(key: string): Promise<Counter> {
-    return counterFrom(jsonOf(await this.get(`/counter/${encodeURIComponent(key)}`)));
+  async read(key: string, headers = this.authorization): Promise<Counter> {
+    return counterFrom(jsonOf(await this.get(`/counter/${encodeURIComponent(key)}`, headers)));
   }
 
   /**

@@ -62,7 +62,7 @@ export const othersOf = (servers: readonly ServerProcess[], server: ServerProces
     .toSorted();
 
 export async function countOf(server: ServerProcess): Promise<number> {
-  return numberFrom(objectFrom(jsonOf(await server.get('/count')))['count']);
+  return numberFrom(objectFrom(jsonOf(await server.get('/count', server.authorization)))['count']);
 }
 
 export const countsOf = (servers: readonly ServerProcess[]): Promise<number[]> =>

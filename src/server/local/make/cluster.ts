@@ -112,7 +112,8 @@ export class Cluster {
    * connections and closes them at once. `fetch` in Node 20 then never settles, and the process exits without an error.
    */
   async #send({ url }: Server, method: string, path: string, body?: unknown): Promise<Answer> {
-    const token = method === 'POST' ? this.deployment.token() : undefined;
+    // `/health` is also used to find out whether servers are running, before the token's file has been created.
+    const token = path === '/health' ? undefined : this.deployment.token();
     const headers = {
       ...(body !== undefined && { 'content-type': 'application/json' }),
       ...(token !== undefined && { authorization: `Bearer ${token}` }),

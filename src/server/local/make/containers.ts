@@ -6,9 +6,11 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { linesOf } from '../../../common/cli/arguments.ts';
+import { NamedFile } from '../../../common/cli/arguments.ts';
+import { asError } from '../../../common/runtime/error.ts';
+import { firstTokenIn } from '../../../common/cli/secrets.ts';
 import { type Deployment, Failure, nodeId, type Running, type Server, threeOf, urlOf } from './deployment.ts';
 import type { Narrator } from './narrator.ts';
 
@@ -63,12 +65,11 @@ export class Containers implements Deployment {
   }
 
   readonly token = (): string => {
+    const file = new NamedFile(join(this.#secrets, TOKEN), 'the token file');
     try {
-      return linesOf(readFileSync(join(this.#secrets, TOKEN), 'utf8'))[0] ?? '';
-    } catch {
-      throw new Failure(
-        'cannot read deploy/secrets/token, which the servers require; run `make` to create it',
-      );
+      return firstTokenIn(file.text(), file.place);
+    } catch (error) {
+      throw new Failure(`${asError(error).message}; \`make\` creates that file if it is missing`);
     }
   };
 

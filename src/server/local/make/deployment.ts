@@ -23,7 +23,7 @@ export interface Deployment {
   readonly isStarted: boolean;
   /** Returns the error lines from the servers' log, to show why the servers have exited. */
   errorLines(): string[];
-  /** Returns the token for writes, if the servers need one. */
+  /** Returns the main token, if the servers need one. */
   readonly token: () => string | undefined;
   /**
    * Builds and starts the servers, but does not wait until they answer. Rejects with a Failure if they cannot start.

@@ -17,7 +17,8 @@ import { Processes } from './processes.ts';
 
 const DIST = dirname(resolve(process.argv[1] ?? ''));
 const MAX_PORT = 65_535;
-const WITH_TOKEN = ' \\\n      -H "Authorization: Bearer $(cat deploy/secrets/token)"';
+/** A shell function that prints the header for curl's stdin, because other users can see the arguments of a process. */
+const AUTH = "auth() { sed -n 's/^[^# ]/Authorization: Bearer &/p' deploy/secrets/token; }";
 
 const tests = [...checks].map(([name, { summary }]) => `  ${name.padEnd(26)} ${summary}`);
 
@@ -130,9 +131,12 @@ async function start(cluster: Cluster): Promise<string> {
   const { deployment, narrator, servers } = cluster;
   await begin(cluster);
   narrator.step('increment on one server and read from another, or open their URLs in a browser:');
-  const token = deployment.token() === undefined ? '' : WITH_TOKEN;
-  narrator.command(`curl -X POST ${servers[0].url}/increment${token}`);
-  narrator.command(`curl ${servers[2].url}/count`);
+  const hasToken = deployment.token() !== undefined;
+  const curl = hasToken ? "auth | curl -H @- --noproxy '*'" : 'curl';
+  if (hasToken) narrator.command(AUTH);
+  narrator.command(`${curl} -X POST ${servers[0].url}/increment`);
+  narrator.command(`${curl} ${servers[2].url}/count`);
+  if (hasToken) narrator.step('in a browser, enter the token from deploy/secrets/token');
   return 'the servers are healthy and have found each other';
 }
 

@@ -8,10 +8,13 @@ import { mkdir, open, readFile, readdir, rename, rm, stat } from 'node:fs/promis
 import * as paths from 'node:path';
 import { type AppendFile, type Files, orClose } from '../../../common/runtime/files.ts';
 
-/** Opens a directory. If it does not exist, creates it and syncs its parents, so that it survives a power failure. */
+/**
+ * Opens a directory. If it does not exist, creates it and syncs its parents, so that it survives a power failure. Other
+ * users cannot enter a new directory, because its files show all counters.
+ */
 export async function openDirectory(relative: string): Promise<Files> {
   const path = paths.resolve(relative);
-  const made = await makeDirectory(path);
+  const made = await makeDirectory(path, 0o700);
   if (made !== undefined) await syncNames(path, paths.dirname(made));
   const at = (name: string): string => paths.join(path, name);
   return {
@@ -51,13 +54,13 @@ async function* piecesOf(path: string, maxBytes: number): AsyncGenerator<Buffer>
 }
 
 /**
- * Creates a directory and its missing parents. Resolves with the topmost directory that it created, or with undefined
+ * Creates a directory with `mode`, and its missing parents with the usual mode. Resolves with the topmost directory that it created, or with undefined
  * if the directory already existed. We avoid Node's recursive `mkdir`, because it loops forever where the system
  * reports ENOENT although the parent exists, as it does below /proc.
  */
-async function makeDirectory(path: string): Promise<string | undefined> {
+async function makeDirectory(path: string, mode?: number): Promise<string | undefined> {
   try {
-    await mkdir(path);
+    await mkdir(path, { mode });
     return path;
   } catch (error) {
     const parent = paths.dirname(path);
@@ -68,7 +71,7 @@ async function makeDirectory(path: string): Promise<string | undefined> {
       case 'ENOENT': {
         if (parent === path) throw error;
         const made = await makeDirectory(parent);
-        await mkdir(path);
+        await mkdir(path, { mode });
         return made ?? path;
       }
       default:

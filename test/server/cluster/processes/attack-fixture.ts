@@ -15,7 +15,7 @@ import { Proxy } from '../../../support/http/proxy.ts';
 import { type ServerProcess, jsonOf, startServer } from '../../../support/process/server-process.ts';
 import { freeUdpPort } from '../../../support/process/servers.ts';
 
-export const KEY = 'the key of the cluster that is attacked';
+export const KEY = 'the-key-of-the-cluster-that-is-attacked';
 export const keyring = new Keyring([KEY]);
 
 /** A genuine request that the proxy has recorded. */

@@ -9,7 +9,7 @@ import { add, agree, freePort, peersOf } from '../../../support/process/servers.
 import { Certificate } from '../../../support/process/tls.ts';
 
 const CLUSTER_KEY = 'a-key-of-some-length';
-const PUBLIC_NAME = ['--allow-host', 'count.example.org'];
+const PUBLIC_NAME = ['--allow-host', 'count.example.org', '--insecure'];
 
 describe.skipIf(!hasIpv6)(`a peer whose name has an IPv6 and then an IPv4 address${ipv6Suffix}`, () => {
   const start = (nodeId: string, ...args: string[]) =>

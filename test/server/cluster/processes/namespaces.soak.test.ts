@@ -83,7 +83,7 @@ class Machine {
   /** Starts the server. Resolves when it serves. */
   async start(...args: readonly string[]): Promise<void> {
     const directory = join(temporaryDirectory(), 'data');
-    const own = ['--host', '0.0.0.0', '--port', String(PORT), '--data-dir', directory];
+    const own = ['--host', '0.0.0.0', '--insecure', '--port', String(PORT), '--data-dir', directory];
     const command = ['netns', 'exec', this.#namespace, 'bin/g-counter-server', ...own, ...args];
     const server = new Program('ip', command);
     await server.until(() => server.stderr.includes('"serving http://'));
@@ -122,7 +122,7 @@ describe.skipIf(missing !== undefined)(`three servers in separate network namesp
 
   beforeAll(async () => {
     const key = join(temporaryDirectory(), 'key');
-    writeFileSync(key, 'a key for three machines\n');
+    writeFileSync(key, 'a-key-for-three-machines\n');
     const bridge = new Bridge();
     [a, b, c] = [bridge.attach(), bridge.attach(), bridge.attach()];
     machines = [a, b, c];

@@ -391,8 +391,8 @@ test('import splits many long keys into requests that fit, and a CSV export prin
 });
 
 test('import, even with --dry-run, and export get 401 from a private server unless --token-file is given', async () => {
-  const token = ['--token-file', fileOf('secret\r\n')];
-  const server = await startServer({ args: [...token, '--private'] });
+  const token = ['--token-file', fileOf('# production\r\nthe-token-of-the-server\r\n')];
+  const server = await startServer({ args: token });
   expect((await importing(server, '/a,5', '--dry-run')).stderr).toMatch(/401 .* --token-file/);
   expect((await exporting(server)).stderr).toMatch(/401 .* --token-file/);
   expect((await importing(server, '/a,5', ...token)).status).toBe(0);

@@ -97,7 +97,7 @@ function guarded(): Situation {
       },
     ],
   });
-  return { store: usualStore(), options: { access: { ...access, tokens, isPrivate: true } } };
+  return { store: usualStore(), options: { access: { ...access, tokens } } };
 }
 
 type Change = NonNullable<Situation['change']>;
@@ -120,13 +120,13 @@ export const accepting = (): Situation => ({ store: usualStore(), cluster: clust
 /** A healthy server, and a request for the value as plain text. */
 export const acceptingText = (): Situation => usual(withHeaders({ accept: 'text/plain' }));
 
-const asForm = withHeaders({ accept: 'text/html', 'sec-fetch-mode': 'navigate' });
-const submittingForm = (): Situation => usual(asForm);
+const NAVIGATION = { accept: 'text/html', 'sec-fetch-mode': 'navigate' };
+const submittingForm = (): Situation => usual(withHeaders(NAVIGATION));
 /** A browser submits a form to a private server, and may not read the counter. */
 const submittingBlindly = (): Situation => ({
   ...accepting(),
-  options: { access: { ...access, isPrivate: true } },
-  change: asForm,
+  options: { access: { ...access, tokens: new Tokens({ full: ['the-token'] }) } },
+  change: withHeaders({ ...NAVIGATION, authorization: 'Bearer the-token' }),
 });
 
 /** The situations for the responses that have no error code, but need a special server or request. */

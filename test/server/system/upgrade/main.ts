@@ -20,7 +20,7 @@ async function main(checkout: string | undefined): Promise<void> {
   const peers = ports.map((port) => `127.0.0.1:${port}`).join();
   const settings = ports.map((port, n) => ({
     args: ['--node-id', `node-${n + 1}`, '--peers', peers, '--port', String(port)],
-    env: { CLUSTER_KEY: 'the key of the upgraded cluster\n' },
+    env: { CLUSTER_KEY: 'the-key-of-the-upgraded-cluster\n' },
   }));
   const launcher = `${checkout}/bin/g-counter-server`;
   const servers = await Promise.all(settings.map((each) => startServer({ ...each, launcher })));

@@ -20,7 +20,7 @@ test.skipIf(!hasLastRelease)(
     const peers = ports.map((port) => `127.0.0.1:${port}`).join();
     const settings = ports.map((port, n) => ({
       args: ['--port', String(port), '--node-id', `node-${n + 1}`, '--peers', peers],
-      env: { CLUSTER_KEY: 'the key of the upgraded cluster' },
+      env: { CLUSTER_KEY: 'the-key-of-the-upgraded-cluster' },
     }));
     const servers = await Promise.all(settings.map((each) => startServer({ ...each, ...serverOf('last') })));
     const load = new Load({ clients: CLIENTS, targets: () => servers, arePeers: true });
