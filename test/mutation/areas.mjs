@@ -144,7 +144,7 @@ export const areas = [
       'appender',
       'shared-log',
       'reads',
-      'fence',
+      'old-layout',
       'follower',
       'merges',
       'snapshots',

@@ -55,7 +55,7 @@ export type ClusterReply = ReturnType<typeof ClusterReply>;
 /** A slot is a node id that a server on etcd claims and counts under. Only one server can hold a slot at a time. */
 const Slot = object({
   slot: text,
-  /** The state of the slot: `held`, `free` or `retired`. */
+  /** The state of the slot: `held` or `free`. */
   state: text,
   /** The address of the server that holds the slot, or null if no server does. */
   heldBy: as('held_by', nullable(text)),

@@ -126,8 +126,8 @@ export function encodeRequest(request: Request): string {
   if (request.type !== 'increment') return encode(OtherRequest, request);
   const increments = request.increments.map(incrementJson);
   if (request.idempotency === undefined) return JSON.stringify([increments]);
-  const { id, fingerprint, formerId } = request.idempotency;
-  return JSON.stringify([increments, id, fingerprint, ...(formerId === undefined ? [] : [formerId])]);
+  const { id, fingerprint } = request.idempotency;
+  return JSON.stringify([increments, id, fingerprint]);
 }
 
 function incrementJson({ key, amount, once, maxAmount }: Increment): unknown {

@@ -39,7 +39,7 @@ type Kind = (typeof KINDS)[number];
  *   live/SLOT         a claim id and the address of the old server that holds the slot and may commit under it
  *   seq/SLOT          written by every claim and every commit of an old server
  *   created/NAME      written by every merge and every import of an old server
- *   retired/NAME      prevents old servers from claiming this slot
+ *   retired/NAME      prevented old servers from claiming this slot; nothing reads it
  *   c/KEY\0NAME       the total of replica NAME in counter KEY; if NAME is empty, it is only a marker
  *   idem/ID           an idempotency record, under a lease
  */

@@ -65,9 +65,7 @@ export class Preparation {
     this.isComplete = this.#status !== 'stopped';
   }
 
-  /**
-   * Runs the upgrade again after an old server has written to etcd, or writes the limits again after etcd was restored.
-   */
+  /** Runs the upgrade again, or writes the limits again. Both can be necessary after etcd was restored. */
   async repeat(need: 'upgrade' | 'limits'): Promise<void> {
     this.#needsLimits ||= need === 'limits';
     if (this.#status !== 'idle') return;

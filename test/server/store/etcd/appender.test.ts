@@ -115,7 +115,7 @@ describe('an entry without a response', () => {
     follow(foreign(), foreign());
     inDoubt(LIKE);
     load(foreign());
-    appender.onEnd({ isFenced: false });
+    appender.onEnd();
     expect(attempt()).toMatchObject({ lane: 0, number: 1 });
   });
 

@@ -25,7 +25,7 @@ export function etcdConformance(
 
     describe('a comparison in a transaction', () => {
       /** Each case gets the key `a`, which has the value `1`, and the key `b`, which was put later with `2`. */
-      const cases: [claim: string, holds: boolean, compare: (a: KeyValue, b: KeyValue) => Compare][] = [
+      const cases: [claim: string, holds: boolean, compare: (pair: KeyValue) => Compare][] = [
         ['that an existing key is absent', false, ({ key }) => ({ key, isAbsent: true })],
         ['that a missing key is absent', true, ({ key }) => ({ key: `${key}~`, isAbsent: true })],
         ['with the value that the key has', true, ({ key }) => ({ key, value: '1' })],
@@ -47,44 +47,12 @@ export function etcdConformance(
         ],
         ['of an existing key with revision 0', false, ({ key }) => ({ key, modRevision: 0 })],
         ['of a missing key with revision 0', true, ({ key }) => ({ key: `${key}~`, modRevision: 0 })],
-        [
-          "that no key in a range was put after the range's latest revision",
-          true,
-          (a, b) => ({ key: a.key, rangeEnd: `${b.key}\0`, notPutAfter: b.modRevision }),
-        ],
-        [
-          'that no key in a range was put after an older revision',
-          false,
-          (a, b) => ({ key: a.key, rangeEnd: `${b.key}\0`, notPutAfter: a.modRevision }),
-        ],
-        [
-          'that no key in a range was put after a revision, when only a key beyond the range was,',
-          true,
-          (a, b) => ({ key: a.key, rangeEnd: b.key, notPutAfter: a.modRevision }),
-        ],
-        [
-          'that no key in an empty range was put after revision 0',
-          true,
-          (a, b) => ({ key: `${a.key}~`, rangeEnd: b.key, notPutAfter: 0 }),
-        ],
       ];
       test.each(cases)('%s evaluates to %s', async (_, holds, compareOf) => {
         const client = begin();
         await client.put('a', '1');
-        await client.put('b', '2');
-        const [a, b] = [await client.pair('a'), await client.pair('b')];
-        const compare = [compareOf(a, b)];
+        const compare = [compareOf(await client.pair('a'))];
         expect((await client.raw({ compare, success: [], failure: [] })).succeeded).toBe(holds);
-      });
-
-      test('that no key in a range was put after a revision ignores deletions', async () => {
-        const client = begin();
-        const { revision } = await client.put('a', '1');
-        await client.do({ delete: client.key('a') });
-        expect(await client.holds({ key: client.key(''), rangeEnd: client.end, notPutAfter: revision })).toBe(
-          true,
-        );
-        expect(await client.holds({ key: client.key('a'), isAbsent: true })).toBe(true);
       });
 
       test('that fails selects the failure branch, and the success branch only runs if all comparisons hold', async () => {

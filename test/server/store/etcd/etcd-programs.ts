@@ -29,8 +29,7 @@ interface RandomTxn {
 type RandomCompare =
   | { readonly of: 'absence'; readonly key: string }
   | { readonly of: 'value' | 'beginning'; readonly key: string; readonly value: string }
-  | { readonly of: 'revision'; readonly key: string; readonly back: number }
-  | { readonly of: 'range'; readonly key: string; readonly end: string; readonly back: number };
+  | { readonly of: 'revision'; readonly key: string; readonly back: number };
 
 type RandomOperation =
   | { readonly is: 'put'; readonly key: string; readonly value: string; readonly lease: number | undefined }
@@ -56,7 +55,6 @@ const compare: fc.Arbitrary<RandomCompare> = fc.oneof(
   fc.record({ of: fc.constant('absence'), key }),
   fc.record({ of: fc.constantFrom('value', 'beginning'), key, value }),
   fc.record({ of: fc.constant('revision'), key, back }),
-  fc.record({ of: fc.constant('range'), key, end: key, back }),
 );
 
 const maybe = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> =>
@@ -181,12 +179,6 @@ export class ProgramRun {
         return { key: compared, startsWith: random.value };
       case 'revision':
         return { key: compared, modRevision: Math.max(0, revision - random.back) };
-      case 'range':
-        return {
-          key: compared,
-          rangeEnd: this.#prefix + random.end,
-          notPutAfter: Math.max(0, revision - random.back),
-        };
     }
   }
 

@@ -84,6 +84,13 @@ const entries = fc.array(fc.tuple(upTo(HOUR_MS), fc.array(request, { minLength: 
   size: 'max',
 });
 
+/** Encodes a request. Only 0.2.0 wrote `formerId`, so `encodeRequest` leaves it out. */
+function encodeWithFormerId(sent: Request): string {
+  const text = encodeRequest(sent);
+  const formerId = sent.type === 'increment' ? sent.idempotency?.formerId : undefined;
+  return formerId === undefined ? text : `${text.slice(0, -1)},${JSON.stringify(formerId)}]`;
+}
+
 function apply(state: LogState, laterMs: number, requests: readonly Request[]): unknown[] {
   const { place, checksum, nowMs, replicaId } = state;
   const head = {
@@ -94,7 +101,10 @@ function apply(state: LogState, laterMs: number, requests: readonly Request[]): 
     position: place.position,
     checksum,
   };
-  const value = encodeEntry(head, requests.map(encodeRequest)).replaceAll('"own"', JSON.stringify(replicaId));
+  const value = encodeEntry(head, requests.map(encodeWithFormerId)).replaceAll(
+    '"own"',
+    JSON.stringify(replicaId),
+  );
   return state.apply(decodeEntry(value), 0, place.position + 2, value.length).map(shown);
 }
 

@@ -264,7 +264,16 @@ test('a server whose lease has expired keeps counting, and claims another slot i
   expect(store.statistics).toMatchObject({ slot: 'node-2', claimsLost: 1 });
   await site.clock.run(other.store.close());
   expect(await site.clock.run(store.slots())).toEqual([
-    { slot: 'node-1', heldBy: undefined, isRetired: false },
-    { slot: 'node-2', heldBy: 'here:8080', isRetired: false },
+    { slot: 'node-1', heldBy: undefined },
+    { slot: 'node-2', heldBy: 'here:8080' },
   ]);
+});
+
+test('the replica names in a merge are not listed as slots, and a server can claim them', async () => {
+  const site = new EtcdSite();
+  const { client, store } = await site.open();
+  await client.merge('likes', { 'node-2': 3, shop: 1 });
+  expect(await client.run(store.slots())).toEqual([{ slot: 'node-1', heldBy: 'here:8080' }]);
+  const other = await site.open({ at: 'there:8080' });
+  expect([other.store.nodeId, await other.client.add('likes')]).toEqual(['node-2', 5]);
 });

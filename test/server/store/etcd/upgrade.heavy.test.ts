@@ -1,11 +1,10 @@
 /**
  * Tests, in virtual time, the upgrade that copies data from the old layout (one etcd key for each total) into the log.
- * commands/etcd-upgrade.soak.test.ts runs the old versions themselves.
+ * system/stored/etcd.slow.test.ts migrates a store that an old server has written.
  */
-import { describe, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { packIntegers } from '../../../../src/server/store/packed-integers.ts';
-import { appends, EtcdSite, fromNextAppend, LIMITS } from '../../../support/etcd/etcd-site.ts';
-import { orCode } from '../store-client.ts';
+import { appends, EtcdSite, LIMITS } from '../../../support/etcd/etcd-site.ts';
 
 const record = (fingerprint: string, value: number): string =>
   JSON.stringify({ f: fingerprint, s: 'node-2', o: '', v: packIntegers([value]) });
@@ -69,11 +68,10 @@ test('an upgrade that is interrupted after any log entry is completed by the nex
 });
 
 test('reads and increments are refused while a server with the old layout holds a slot, and its counts are included afterward', async () => {
-  const site = new EtcdSite();
+  const site = siteWith({ 'live/node-1': 'claim old:8080', 'c/a\0node-1': '1' });
   const { client, store } = await site.open();
-  await client.add('a', 1);
-  site.put({ 'live/node-1': 'claim old:8080', 'seq/node-1': 'claim:1', 'c/a\0node-1': '10' });
   expect(await client.add('a', 100)).toBe('unavailable');
+  site.put({ 'seq/node-1': 'claim:8', 'c/a\0node-1': '11' });
   await site.pass(500);
   const message = expect.stringContaining('node-1 at old:8080');
   await expect(client.value('a')).rejects.toMatchObject({ code: 'unavailable', message });
@@ -81,17 +79,6 @@ test('reads and increments are refused while a server with the old layout holds 
   site.put({ 'live/node-1': undefined });
   await site.pass(500);
   expect(await client.add('a', 1000)).toBe(1011);
-});
-
-test('replica ids whose totals are in the log are marked as retired, so that servers with the old layout cannot count under them', async () => {
-  const site = siteWith({ 'c/a\0node-1': '3' });
-  const { client } = await site.open();
-  await client.merge('a', { 'node-3': 50, 'node-4~k3f9qz': 1 });
-  expect(site.all('retired').map(({ key }) => key)).toEqual([
-    'retired/node-1',
-    'retired/node-2',
-    'retired/node-3',
-  ]);
 });
 
 test.each(['x', '', '-1', '1.5', '1e3', '9007199254740991', '9007199254740992'])(
@@ -117,56 +104,14 @@ test('the upgrade copies more totals than it reads at once', async () => {
   expect((await client.run(store.health())).counters).toBe(20_001);
 });
 
-test('the upgrade does not end before the names of the old servers are retired', async () => {
-  const site = siteWith({ 'c/a\0node-1': '3' });
-  let losses = 5;
-  await site.open({}, ({ success }) =>
-    success.some((each) => 'put' in each && each.put.startsWith('retired/')) && losses-- > 0
-      ? 'no request'
-      : 'whole',
-  );
-  expect(site.all('retired')).toHaveLength(2);
-});
-
-describe('if an old server has counted a request, its retry at a new server counts nothing', () => {
-  const counted = { 'seq/node-1': 'claim:1', 'c/a\0node-1': '1', 'idem/key': record('[["a",1]]', 1) };
-
-  test('while the retry waits in an entry without a response', async () => {
-    const site = new EtcdSite();
-    const server = await site.open();
-    server.fate = fromNextAppend('no request', () => {
-      server.fate = () => 'whole';
-      site.put(counted);
-      return 'whole';
-    });
-    expect(await server.client.add('a', 1, 'key')).toBe('unavailable');
-    await site.pass(1000);
-    expect([await server.client.add('a', 1, 'key'), await server.client.value('a')]).toEqual([1, 1]);
-  });
-
-  test('at any moment of the upgrade', async () => {
-    const site = new EtcdSite();
-    const { store, client } = await site.open();
-    site.put(counted);
-    const retries: Promise<unknown>[] = [];
-    for (let ms = 0; ms < 30; ms++) {
-      retries.push(
-        orCode(store.increment([{ key: 'a', amount: 1 }], { id: 'key', fingerprint: '[["a",1]]' })),
-      );
-      await site.pass(1);
-    }
-    expect(await client.run(Promise.all(retries))).toContain('unavailable');
-    expect(await client.value('a')).toBe(1);
-  });
-});
-
 test('a repeated upgrade does not replace the record of a newer request with the same idempotency key', async () => {
   const site = new EtcdSite();
   const { client } = await site.open();
   await client.add('a', 5, 'key');
   site.put({ 'seq/node-1': 'claim:1', 'idem/key': record('another request', 1) });
-  await site.pass(1000);
-  expect(await client.add('a', 5, 'key')).toBe(5);
+  const next = await site.open();
+  expect(next.said).toContain('upgrade complete: copied 0 totals and 1 idempotency keys');
+  expect(await next.client.add('a', 5, 'key')).toBe(5);
 });
 
 test('a server that starts from a snapshot does not repeat the upgrade', async () => {
