@@ -1,5 +1,5 @@
-// Merges a JSON export into a server of any version. Unlike `import`, it keeps the name of each total, so totals that the
-// server already has are not counted again. It is safe to repeat.
+// Merges a JSON export into a server. Unlike `import`, it keeps the name of each total, so totals that the server
+// already has are not counted again. It is safe to repeat.
 //
 //   [TOKEN=...] node merge-export.mjs counters.json http://HOST:PORT
 import { readFileSync } from 'node:fs';

@@ -213,7 +213,7 @@ function explained(response: HttpResponse): string {
   const message = decoded(response, Refusal)?.error.message;
   const answer = `answers ${status}${message === undefined ? '' : ` (${message})`}`;
   if (status === 401 || status === 403) return `${answer}: pass the server's main token with --token-file`;
-  if (status === 404) return `${answer}: check --url, and that the server is not older than this command`;
+  if (status === 404) return `${answer}: check --url`;
   if (status === 200) return 'is not a g-counter-server: check --url';
   return headers.location === undefined ? answer : `redirects to ${headers.location}: correct --url`;
 }

@@ -65,7 +65,7 @@ export interface KeyedRequest {
 
 /**
  * The keys of this project's client begin with 128 random bits, so they cannot collide with the keys of other callers. They
- * always have the shared owner, and are therefore recognized with any token and by servers of every release.
+ * always have the shared owner, and are therefore recognized with any token.
  */
 const KEY_OF_OUR_CLIENT = /^(?=[\d-]{30,43};)\d+-\d+-\d+-\d+;(?:at|n)=/;
 

@@ -50,7 +50,7 @@ test('the client increments, watches, reads and lists counters whose keys have s
     streamed.set(key, value);
   }
   expect(streamed).toEqual(expected);
-  // Older clients treat U+2028 and U+2029 as line breaks, so the stream must escape them.
+  // Some readers of event streams treat U+2028 and U+2029 as line breaks, so the stream must escape them.
   let text = '';
   for await (const piece of old.body?.pipeThrough(new TextDecoderStream()) ?? []) {
     if ((text += piece).split('\ndata: {"key"').length > keys.length) break;

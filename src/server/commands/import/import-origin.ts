@@ -3,8 +3,8 @@
  *
  * If the directory had no peers at its first import, those increments are its own, and are added to its total in
  * etcd. Otherwise its peers may have a copy of them, so they keep a separate name. Every later import of the
- * directory must decide the same way, or the increments would count twice, so the decision is stored in etcd. Older
- * releases did not store it, but it can be inferred from the totals that they imported.
+ * directory must decide the same way, or the increments would count twice, so the decision is stored in etcd. A store that
+ * was restored from an export lacks the decision, which is then inferred from the totals of the first import.
  */
 import { sharedName } from '../../../common/crdt/carried-over.ts';
 import { nodesOf } from '../../../common/crdt/counter-state.ts';
@@ -33,7 +33,7 @@ export async function wasAloneAtFirst(
 }
 
 /**
- * Whether an older release imported this directory as one without peers. That is the case if some counter in etcd has
+ * Whether this directory was imported before, as one without peers. That is the case if some counter in etcd has
  * the directory's own total, under `name`, but no separate total for the directory's plain node id.
  */
 function showsAlone({ identity, counters }: Directory, name: string, inEtcd: Counters): boolean {

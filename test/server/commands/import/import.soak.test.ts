@@ -201,14 +201,13 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
   );
 
   test.each([true, false])(
-    'counts nothing twice if an earlier version did the first import (the directory had no peers then: %s)',
+    'counts nothing twice if etcd has only the totals of the first import (the directory had no peers then: %s)',
     async (wasAlone) => {
       storeAt(etcd.endpoint);
       const directory = await directoryOf(addTo(['x', 'y'], 100));
       if (!wasAlone) await withPeer(directory, ['x']);
       const [, name = ''] = /counts there as (.*)\n/.exec((await importFrom(directory)).stdout) ?? [];
-      // Earlier versions do not record in etcd whether the directory had peers at its first import, so delete that
-      // record.
+      // An export does not say whether the directory had peers at its first import, so delete that record.
       const gateway = new Gateway(etcd.gateway);
       const forget = { delete: `import-${stores}/imported/${name}` };
       await gateway.txn(etcd.endpoint, { compare: [], success: [forget], failure: [] }, 1000);
