@@ -55,7 +55,7 @@ export const fileFlags = {
   ),
   encoding: text(
     '--encoding NAME',
-    'the encoding, such as windows-1252, if it is not UTF-8 or UTF-16',
+    'the encoding, such as windows-1252, if the file has no byte order mark (default utf-8)',
     encodingFrom,
   ),
   table: text(

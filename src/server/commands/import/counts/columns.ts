@@ -5,7 +5,7 @@
 import { isCountName, isIdName, isKeyName, isLabelName, onlyMentionsKey } from './column-names.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
-import { asArgument, BadFile, type Cell, firstRows, shown, someOf, type Table } from './table.ts';
+import { asArgument, BadFile, type Cell, firstRows, MAX_COLUMNS, shown, someOf, type Table } from './table.ts';
 
 /** The flags that choose columns. A column is given by its name or by its number, where the first column is 1. */
 export interface ColumnOptions {
@@ -39,11 +39,6 @@ export interface Column {
    * chosen, so that import reports those cells instead of using another column.
    */
   readonly isNumeric: boolean;
-  /**
-   * Whether the column comes after the limit on the columns of JSON rows. Such a column only competes with an
-   * earlier column in the two cases that docs/moving.md describes, because a script may rely on the earlier choice.
-   */
-  readonly isLate: boolean;
 }
 
 export function columnsOf(table: Table): Column[] {
@@ -51,7 +46,7 @@ export function columnsOf(table: Table): Column[] {
   return table.names.map((name, index): Column => {
     const cells = rows.map((row) => row.cells[index] ?? '').filter((cell) => cell !== '');
     const isNumeric = cells.length > 0 && 2 * cells.filter(looksLikeNumber).length >= cells.length;
-    return { index, name, cells, isNumeric, isLate: index >= (table.firstLateColumn ?? Infinity) };
+    return { index, name, cells, isNumeric };
   });
 }
 
@@ -79,19 +74,19 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
   if (givenKey !== undefined && givenKey === givenCount)
     throw new BadFile('--key-column and --count-column name the same column: choose two different columns');
 
+  const tableFlag = table.missingFlag === undefined ? '' : `${table.missingFlag} `;
+  // A field that is not a column could have the keys or the counts, so nothing is detected among the columns.
+  if (table.isWide && (givenKey === undefined || (givenCount === undefined && !countRows))) {
+    throw refusal(
+      `the rows have more than ${MAX_COLUMNS} different fields: name those to read with ${tableFlag}--key-column NAME${countRows ? '' : ' --count-column NAME'}`,
+    );
+  }
+
   const others = columns.filter((each) => each !== givenKey && (!isKeyName(each.name) || isMetric(each)));
   const counts = others.filter(({ name, isNumeric }) => isNumeric || isCountName(name));
   const count = countRows ? undefined : (givenCount ?? detectCount(counts, columns));
-  const keyBeside = (other: Column | undefined): Column | undefined => {
-    if (givenKey !== undefined) return givenKey;
-    const candidates = columns.filter((each) => each !== other);
-    const early = other?.isLate === true ? undefined : plainKey(candidates.filter(({ isLate }) => !isLate));
-    if (early === undefined) return plainKey(candidates);
-    // If a nested field would be chosen although the row has a late key of its own, return no key, so that import asks.
-    // A warning about the nested field's list takes the place of that question.
-    if (!table.nestedColumns?.has(early.index) || !candidates.some(isLateKey)) return early;
-    return table.warningOn?.(early.name, other?.name) === undefined ? undefined : early;
-  };
+  const keyBeside = (other: Column | undefined): Column | undefined =>
+    givenKey ?? plainKey(columns.filter((each) => each !== other));
   const key = keyBeside(count);
   const hasCount = countRows || count !== undefined;
   if (key !== undefined && hasCount) return { key: key.index, count: count?.index };
@@ -101,7 +96,6 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
       'the keys and counts are not in separate columns: put each pair on a line, with a comma between the key and the count',
     );
   }
-  const tableFlag = table.missingFlag === undefined ? '' : `${table.missingFlag} `;
   if (hasCount) {
     throw refusal(`it is not clear which column has the keys: add ${tableFlag}--key-column COLUMN`);
   }
@@ -126,26 +120,12 @@ export function chooseColumns(table: Table, { keyColumn, countColumn, countRows 
   throw refusal(`${why}. If each row is one visit, ${caution}add ${flags}--count-rows`);
 }
 
-/**
- * Returns the column of counts, or undefined if import has to ask. If the early columns alone single out a column, the
- * result is that column, or undefined if a late column that is named like a count competes with it. Otherwise, all
- * columns are candidates.
- */
+/** Returns the column of counts, or undefined if import has to ask. */
 function detectCount(counts: readonly Column[], columns: readonly Column[]): Column | undefined {
-  const choose = (candidates: readonly Column[]): Column | undefined => {
-    // If there is both a column such as "Key events" and a column such as "Views", the latter has the counts.
-    const likelyCounts = candidates.filter((each) => !isMetric(each));
-    return plainCount(likelyCounts, columns) ?? plainCount(candidates, columns);
-  };
-  const early = choose(counts.filter(({ isLate }) => !isLate));
-  if (early === undefined) return choose(counts);
-  const rivals = counts.filter(({ name, isLate }) => !isLate || isCountName(name));
-  return choose(rivals) === early ? early : undefined;
+  // If there is both a column such as "Key events" and a column such as "Views", the latter has the counts.
+  const likelyCounts = counts.filter((each) => !isMetric(each));
+  return plainCount(likelyCounts, columns) ?? plainCount(counts, columns);
 }
-
-/** Whether a late column is named like a key. That excludes `name`, which is usually a title. */
-const isLateKey = (column: Column): boolean =>
-  column.isLate && isKeyName(column.name) && !isMetric(column) && !isSameName(column.name, 'name');
 
 /** Whether the file may have one row per visit and no counts, so that a refusal should suggest `--count-rows`. */
 function mayBeVisits(

@@ -33,6 +33,7 @@ import {
   type Cell,
   firstRows,
   lineBreaksIn,
+  MAX_COLUMNS,
   MAX_LISTED,
   type NamedTotal,
   type Row,
@@ -315,7 +316,7 @@ function countColumnsOf(top: Part, hasFlag: boolean, options: JsonOptions): stri
     return [key, ...otherKeys.filter((each) => offered.includes(each))].flatMap((keyColumn) => {
       const flags = [
         ...(needsTable ? [`--table ${TOP_LEVEL}`] : []),
-        ...(otherKeys.length > 0 ? [`--key-column ${argumentFor(keyColumn, columns)}`] : []),
+        ...(otherKeys.length > 0 || rows.isWide ? [`--key-column ${argumentFor(keyColumn, columns)}`] : []),
         `--count-column ${argument}`,
       ];
       const pairs = sample
@@ -387,8 +388,8 @@ const pairsTable = (
  */
 function rowsTable(members: readonly Member[], hasKeys: boolean, options: ColumnOptions): Rows {
   const leading = hasKeys ? ['key'] : [];
-  const { early, late, own } = fieldsOf(members, leading, options);
-  const indexes = new Map([...early, ...late].map((path, at) => [path, leading.length + at]));
+  const { depths, isWide } = fieldsOf(members, leading, options);
+  const indexes = new Map([...depths.keys()].map((path, at) => [path, leading.length + at]));
   const cellsOf = ({ name: key, line, json: row }: Member): Cell[] => {
     const cells: Cell[] = hasKeys ? [key] : [];
     forEachField(row, (path, cell) => {
@@ -402,8 +403,8 @@ function rowsTable(members: readonly Member[], hasKeys: boolean, options: Column
   };
   return {
     ...tableOf([...leading, ...indexes.keys()], members, cellsOf),
-    nestedColumns: new Set([...indexes].flatMap(([path, index]) => (own.has(path) ? [] : [index]))),
-    firstLateColumn: leading.length + early.length,
+    nestedColumns: new Set([...indexes].flatMap(([path, index]) => ((depths.get(path) ?? 0) > 1 ? [index] : []))),
+    isWide,
   };
 }
 
@@ -419,41 +420,30 @@ function forEachField(
     forEachField(each.json, visit, pathTo(path, json.isList ? String(at + 1) : each.name), depth + 1);
 }
 
-/** Rows can have any number of different fields, such as the id of each user who likes a post, so columns are limited. */
-const MAX_COLUMNS = 200;
-
 /**
- * Chooses the fields that become columns after the `leading` columns.
- *
- * The `early` columns are the first `MAX_COLUMNS` fields of the file. Scripts select them by number, so their order must
- * not change. The `late` columns follow: the rest of the first `MAX_COLUMNS` fields that are not nested, which are in
- * `own`, and any field that a flag asks for.
+ * Returns the fields that become columns after the `leading` columns, each with its depth in the row. These are the first
+ * `MAX_COLUMNS` different fields of the file. If the file has more, a flag that selects none of them can name another field.
  */
 function fieldsOf(
   members: readonly Member[],
   leading: readonly string[],
   { keyColumn, countColumn }: ColumnOptions,
-): { early: string[]; late: string[]; own: ReadonlySet<string> } {
-  const flags = [keyColumn ?? [], countColumn ?? []].flat();
-  // A flag with a higher number than the limit asks for that many columns.
-  const limit = Math.max(MAX_COLUMNS, ...flags.map((given) => Number(given) || 0));
-  const [first, own, named] = [new Set<string>(), new Set<string>(), new Set<string>()];
+): { depths: ReadonlyMap<string, number>; isWide: boolean } {
+  const depths = new Map<string, number>();
+  /** The flags that select none of the first columns. Undefined until a field beyond the limit is found. */
+  let unmatched: string[] | undefined;
+  const selectsNoColumn = (given: string): boolean =>
+    ![...leading, ...depths.keys()].some((name, at) => isSameName(name, given) || at + 1 === Number(given));
   const visit = (path: string, _: Cell, depth: number): void => {
-    if (first.size < limit) first.add(path);
-    if (depth <= 1 && own.size < MAX_COLUMNS) own.add(path);
-    if (first.size >= MAX_COLUMNS && flags.some((given) => isSameName(path, given))) named.add(path);
+    if (depths.has(path)) return;
+    if (depths.size >= MAX_COLUMNS) {
+      unmatched ??= [keyColumn ?? [], countColumn ?? []].flat().filter(selectsNoColumn);
+      if (!unmatched.some((given) => isSameName(path, given))) return;
+    }
+    depths.set(path, depth);
   };
   for (const { json } of members) forEachField(json, visit);
-  const early = [...first].slice(0, MAX_COLUMNS);
-  const names = [...leading, ...early];
-  // A flag that selects an early column keeps that meaning, even if it is also the name of a late field.
-  const settled = flags.filter(
-    (given) => names[Number(given) - 1] !== undefined || names.some((name) => isSameName(name, given)),
-  );
-  const late = [...new Set([...own, ...first, ...named])].filter(
-    (path) => !early.includes(path) && !settled.some((given) => isSameName(path, given)),
-  );
-  return { early, late, own };
+  return { depths, isWide: unmatched !== undefined };
 }
 
 function listTable({ members }: Branch, options: JsonOptions): Rows {

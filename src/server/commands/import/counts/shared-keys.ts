@@ -67,8 +67,7 @@ export class SharedKeys {
     const all = columnsOf(this.#table);
     const key = all[this.#chosen.key];
     const chosen = all.filter((each) => each === key || each.index === this.#chosen.count);
-    const usesLate = chosen.some(({ isLate }) => isLate);
-    const others = all.filter((each) => isUsed(each) && !chosen.includes(each) && (usesLate || !each.isLate));
+    const others = all.filter((each) => isUsed(each) && !chosen.includes(each));
     const differences = others.length === 0 ? undefined : this.#differencesIn(others);
     if (key === undefined || differences === undefined) return NOTHING;
 

@@ -29,8 +29,8 @@ export interface Table {
   readonly topLevel?: () => readonly string[];
   /** For JSON, the indexes of the columns that come from an object or a list inside the row. */
   readonly nestedColumns?: ReadonlySet<number>;
-  /** For JSON, the index from which on the columns are late: they were added although the limit had been reached. */
-  readonly firstLateColumn?: number;
+  /** Whether the rows of a JSON file have more than `MAX_COLUMNS` different fields, so that not all are columns. */
+  readonly isWide?: boolean;
   /** For JSON, yields the lists inside the rows that could be tables themselves. */
   readonly nestedLists?: () => Iterable<NestedList>;
   /**
@@ -77,6 +77,9 @@ export type Cell = string | number;
 
 /** The number of rows at the start of a file that are examined to detect its separator, header and column types. */
 export const SAMPLE_ROWS = 200;
+
+/** JSON rows can have any number of different fields, such as the id of each user who likes a post, so columns are limited. */
+export const MAX_COLUMNS = 200;
 
 export function firstRows<T>(rows: Iterable<T>): T[] {
   const first: T[] = [];

@@ -38,10 +38,9 @@ test.each<Case>([
   ['vertical bars as delimiters', '/|7,00\n/thé|1352,00'],
   ['quoted cells', '"path","count"\n"/","7"\n"/thé", "1,352" \n'],
   ['spaces around cells and inside numbers', ' path , count \n / , 7 \n/thé,1 352\n'],
-  ['CRLF line endings and a byte order mark', `\ufeff${PLAIN.replaceAll('\n', '\r\n')}\x1a`],
+  ['CRLF line endings and a byte order mark', `\ufeff${PLAIN.replaceAll('\n', '\r\n')}`],
   ['CR line endings', PLAIN.replaceAll('\n', '\r')],
   ['the encoding UTF-16', Buffer.from(`\ufeff${PLAIN}`, 'utf16le')],
-  ['the encoding UTF-16 and no byte order mark', Buffer.from(PLAIN, 'utf16le')],
   ['the encoding UTF-16BE', Buffer.from(`\ufeff${PLAIN}`, 'utf16le').swap16()],
   ['no header', '/,7\n/thé,1352.0\n'],
   ['the counts in the first column', '7,/\n1352,/thé\n'],
@@ -198,13 +197,14 @@ test.each<[file: string | Buffer, refusal: RegExp, options?: ReadOptions]>([
     /--table PATH.*\n.*\n {2}.data.Users.: 1 row; a 1\n {2}.data.Counter/,
   ],
   ['['.repeat(40), /nested more than/],
-  [Buffer.from(PLAIN, 'latin1'), /^3: the text is not valid UTF-8: .* --encoding NAME/],
+  [Buffer.from(PLAIN, 'latin1'), /^3: the text is not valid UTF-8: .* --encoding windows-1252$/],
   [Buffer.from(`\ufeff${PLAIN}`, 'utf16le').subarray(0, -1), /the text is not valid UTF-16/],
   ['00000081 7f545edf 13ca6e06 {"segment":{"format":2}}', /use g-counter-server restore/],
-  ['SQLite format 3\0\x10', /it is a database: export the table as CSV/],
-  [Buffer.from('%PDF-1.7\n\xe2\xe3', 'latin1'), /it is a PDF/],
-  [Buffer.from('\x7fELF\x02\x01\x01\x00\xff', 'latin1'), /^-: it is a binary file[^\n]*$/],
-  ['PK\x03\x04', /save the sheet as CSV/],
+  [Buffer.from(PLAIN, 'utf16le'), /^-: .* UTF-16 without a byte order mark: save .* in UTF-8$/],
+  ['SQLite format 3\0\x10', /^-: it is a binary file/],
+  [Buffer.from('PK\x03\x04\x14\x00\xff', 'latin1'), /^-: it is a binary file, such as a workbook/],
+  [`${PLAIN}\x1a`, /^4: the row has only one cell/],
+  [`\`\`\`csv\n${PLAIN}\`\`\`\n`, /^5: the row has only one cell/],
   ['\n\n', /the file has no rows/],
 ])('refuses the file %j with a message that matches %s', (file, refusal, options) => {
   expect(read(file, options)).toMatch(refusal);
@@ -222,12 +222,10 @@ test.each([
   ['windows-1252', '2f7468e9', '/thé'],
   ['macintosh', '2f74688e', '/thé'],
 ])(
-  'refuses a file in %s with a short list of encodings that shows its line correctly, and reads it with --encoding',
+  'refuses a file in %s with the line that is not UTF-8, and reads it with --encoding',
   (encoding, hex, key) => {
     const file = Buffer.concat([Buffer.from('path,views\n'), Buffer.from(hex, 'hex'), Buffer.from(',5\n')]);
-    const refusal = read(file);
-    expect(refusal).toMatch(new RegExp(`^ .*${encoding}.*: "${key},5"$`, 'm'));
-    expect(refusal).not.toMatch(/(?:\n.*){14}/);
+    expect(read(file)).toMatch(/^2: the text is not valid UTF-8: .* --encoding/);
     expect(read(file, {}, encoding)).toEqual({ [key]: 5 });
   },
 );
@@ -519,6 +517,7 @@ test.each<[file: string, options: ReadOptions, remark: string]>([
 test('decodes a file with --encoding, unless the file has a byte order mark', () => {
   expect(read(Buffer.from('/\x80é,5', 'latin1'), {}, 'windows-1252')).toEqual({ '/€é': 5 });
   expect(read(`\ufeff${PLAIN}`, {}, 'windows-1252')).toEqual(COUNTS);
+  expect(read(Buffer.from(PLAIN, 'utf16le'), {}, 'utf-16le')).toEqual(COUNTS);
 });
 
 test.each<Case>([

@@ -35,87 +35,48 @@ const fields = (count: number, value: unknown = true): object =>
 describe('a row with more than 200 fields', () => {
   const wide = fields(250);
 
-  test.each<[what: string, file: unknown, options: ReadOptions]>([
-    ['its own count follows nested fields', { tea: { wide, views: 5 } }, { countColumn: 'views' }],
-    ['its own key and count follow nested fields', [{ wide, path: 'tea', views: 5 }], {}],
-    [
-      'a flag names a late nested field',
-      [{ path: 'tea', wide, stats: { n: 5 } }],
-      { countColumn: 'Stats.N' },
-    ],
-    ['a flag names a late field of its own', [{ path: 'tea', ...wide, n: 5 }], { countColumn: 'n' }],
-    ['a flag gives the number of a late field', [{ path: 'tea', ...wide, n: 5 }], { countColumn: '252' }],
-    [
-      'flags give the numbers of early columns',
-      [{ a: { b: 'tea', c: 5 }, wide, views: 7 }],
-      { keyColumn: '1', countColumn: '2' },
-    ],
-    [
-      'a late field is named like the number in a flag',
-      [['tea', { a: 4, b: 5, wide }, 7]],
-      { keyColumn: '1', countColumn: '3' },
-    ],
-    ['a late field could also be the key', [{ slug: 'tea', views: 5, wide, url: '/other' }], {}],
-    [
-      'its key is nested, and a late field is its title',
-      [{ page: { path: 'tea' }, views: 5, wide, name: 'Tea' }],
-      {},
-    ],
-    [
-      'its key is nested, and a late field only mentions a key',
-      [{ page: { path: 'tea' }, views: 5, wide, url_length: 12 }],
-      {},
-    ],
-    ['a late number is not named like a count', [{ slug: 'tea', views: 5, wide, rating: 4 }], {}],
-  ])('is imported if %s', (_, file, options) => {
-    expect(countsIn(file, options)).toEqual({ tea: 5 });
-    expect(warningsOf(file, options)).toEqual([]);
+  test.each<[what: string, file: unknown, keyColumn: string, countColumn: string]>([
+    ['its own fields after nested fields', [{ wide, path: 'tea', views: 5 }], 'path', 'views'],
+    ['the name of the row and a field', { tea: { wide, views: 5 } }, 'key', 'views'],
+    ['a nested field after the first 200', [{ path: 'tea', wide, stats: { n: 5 } }], 'path', 'Stats.N'],
+    ['the numbers of two of the first 200 fields', [{ a: { b: 'tea', c: 5 }, wide, views: 7 }], '1', '2'],
+    ['a number that is also the name of a later field', [['tea', { a: 4, b: 5, wide }, 7]], '1', '3'],
+    ['an element of a long list', [['tea', ...Object.values(wide), 5]], '1', '252'],
+  ])('is imported if the flags name %s', (_, file, keyColumn, countColumn) => {
+    expect(countsIn(file, { keyColumn, countColumn })).toEqual({ tea: 5 });
+    expect(warningsOf(file, { keyColumn, countColumn })).toEqual([]);
   });
 
-  test.each([20, 100, 250])(
-    'gets a question that lists both its counts, with %d nested fields between them',
-    (count) => {
-      expect(refusalOf([{ slug: 'tea', likes: 2, by: fields(count), views: 5 }])).toMatch(
-        /"likes": 2[^]*"views": 5[^]*which column has the counts/,
+  test.each<ReadOptions>([{}, { keyColumn: 'path' }, { countColumn: 'views' }])(
+    'is refused with the options %j, which do not name both columns',
+    (options) => {
+      expect(refusalOf([{ path: 'tea', views: 5, wide }], options)).toMatch(
+        /more than 200 different fields: .* --key-column NAME --count-column NAME$/,
       );
     },
   );
 
-  test.each([
-    { path: '/tea', url_clicks: 500, wide, likes: 3 },
-    { path: '/tea', wide, word_count: 900, reads: 5 },
-  ])(
-    'gets a question if a late column is named like a count, but another could have the counts (%#)',
-    (row) => {
-      expect(refusalOf([row])).toContain('which column has the counts');
-    },
-  );
-
-  test.each([
-    { author: { url: '/ann' }, wide, path: '/tea', views: 5 },
-    { views: 5, author: { url: '/ann' }, wide, path: '/tea' },
-    { views: 5, author: { url: '/ann' }, wide, key: 'tea' },
-    { views: 5, author: { url: '/ann' }, wide, pathName: '/tea' },
-    { views: 5, authors: [{ url: '/ann' }], wide, path: '/tea' },
-  ])('gets a question if its own key is late, and an early nested field could be the key (%#)', (row) => {
-    expect(refusalOf([row])).toContain('which column has the keys');
+  test('needs only --key-column if each row counts 1', () => {
+    const file = [{ wide, path: 'tea' }];
+    expect(refusalOf(file, { countRows: true })).toMatch(/--key-column NAME$/);
+    expect(countsIn(file, { countRows: true, keyColumn: 'path' })).toEqual({ tea: 1 });
   });
 
-  test('gets that question even if a warning is due about the list of its count', () => {
-    const row = { author: { url: '/ann' }, daily: [{ views: 5 }, { views: 7 }], wide, path: '/tea' };
-    expect(refusalOf([row], { countColumn: 'daily.1.views' })).toContain('which column has the keys');
+  test('is refused if a flag gives the number of a field after the first 200', () => {
+    const options = { keyColumn: 'path', countColumn: '252' };
+    expect(refusalOf([{ path: 'tea', ...wide, n: 5 }], options)).toContain('does not match');
   });
 
-  test('gets a warning instead if the early key is in one of several elements of a list', () => {
-    const row = { views: 5, links: [{ url: '/ann' }, { title: 'Bob' }], wide, path: '/tea' };
-    expect(warningsOf([row])).toEqual([expect.stringContaining('one element of the list "links"')]);
+  test('is offered with both flags when import asks about the parts of the file', () => {
+    const file = { tea: { views: 5, wide }, fog: { views: 7, wide }, site: 'a' };
+    expect(refusalOf(file)).toContain('--table . --key-column key --count-column views (');
   });
+});
 
-  test('has its own fields first among the columns that are not used', () => {
-    expect(read([{ slug: 'tea', views: 5, wide, rating: 4 }]).reading.at(-1)).toMatch(
-      /not used: "rating", "wide.f1"/,
-    );
-  });
+test('a row with exactly 200 fields needs no flags, and its own fields come first among the unused columns', () => {
+  const { byKey, reading } = read([{ slug: 'tea', views: 5, by: fields(197), isDraft: false }]);
+  expect(Object.fromEntries(byKey)).toEqual({ tea: 5 });
+  expect(reading.at(-1)).toMatch(/not used: "isDraft", "by.f1"/);
 });
 
 const pages = [
