@@ -10,7 +10,7 @@ import { checkRead, isViewed } from './access.ts';
 import { badgeSvg } from './badge-svg.ts';
 import { storeErrors } from './errors.ts';
 import { givenKeyOf, idempotencyKeyInQuery } from './idempotency-key.ts';
-import { firstText } from './query.ts';
+import { firstText, isGarbled } from './query.ts';
 import { valueAfter } from './reply.ts';
 import { type HeaderDocs, key as counterKey, type ResponseDocs, route } from './route.ts';
 import { nameOf, optional } from './shape.ts';
@@ -119,7 +119,8 @@ export const countView = route('GET /views/{key}.svg', {
       schema: { type: 'string' },
       isOptional: true,
       example: 'visitor-1',
-      description: 'An id for a visitor. Further views with the same id are not counted.',
+      description:
+'An id for a visitor. Further views with the same id are not counted. An id that is not UTF-8, or has U+FFFD, is ignored.',
       // An <img> cannot show an error message, so accept any value, and do not refuse misspellings of the name.
       errors: [],
       spellings: /^once$/,
@@ -147,7 +148,8 @@ export const countView = route('GET /views/{key}.svg', {
     }
     // Treat an idempotency key like a visitor id. This route needs no token, so anybody could otherwise fill the table
     // of idempotency keys, and other clients would be refused. Excess visitors are simply forgotten.
-    const once = params.once ?? givenKeyOf(request, params.idempotency_key);
+    const ids = [params.once, givenKeyOf(request, params.idempotency_key)];
+    const once = ids.find((id) => id !== undefined && !isGarbled(id));
     const isView = request.method === 'GET' && !isPrefetch(request);
     // Anybody can create counters through this route, so it stops creating them at half of --max-counters.
     const isNearlyFull = isView && (await store.health()).counters >= maxCounters / 2;

@@ -11,7 +11,6 @@ import { ByteCollector } from '../../common/runtime/byte-collector.ts';
 import { parseJson } from '../../common/runtime/json.ts';
 import { ApiError } from '../store/api-error.ts';
 import { OVERLOADED } from './errors.ts';
-import { fieldsIn } from './fields.ts';
 import type { Schema } from './shape.ts';
 import type { Transfers } from './transfers.ts';
 
@@ -164,10 +163,11 @@ function readBytes(
  * occurs twice, or if the text is actually JSON.
  */
 function fieldsOfForm(bytes: Buffer, { properties }: Schema): Readonly<Record<string, unknown>> {
-  if (/^\s*[[{]/.test(bytes.toString())) {
+  const text = bytes.toString();
+  if (/^\s*[[{]/.test(text)) {
     throw new ApiError('invalid_body', 'the body is JSON, not a form: send Content-Type: application/json');
   }
-  const fields = fieldsIn(bytes.toString('latin1'));
+  const fields = [...new URLSearchParams(text)];
   const names = new Set(fields.map(([name]) => name));
   if (names.size < fields.length)
     throw new ApiError('invalid_body', 'the form has the same field more than once');

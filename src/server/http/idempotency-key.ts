@@ -5,7 +5,7 @@ import { ApiError } from '../store/api-error.ts';
 import { SHARED_OWNER } from '../store/key-owners.ts';
 import { idempotencyFor } from '../store/retries.ts';
 import type { Idempotency, Increment } from '../store/store.ts';
-import { firstText, type Parameter } from './query.ts';
+import { firstText, GARBLED, isGarbled, type Parameter } from './query.ts';
 import type { Context } from './route.ts';
 import { countOf } from './target.ts';
 import { type Grant, NO_OWNERS } from './tokens.ts';
@@ -55,7 +55,7 @@ export function givenKeyOf(request: IncomingMessage, inQuery: string | undefined
   return undefined;
 }
 
-/** Returns the idempotency key of a request, or undefined if it has none. Throws an ApiError if the standard header is invalid. */
+/** Returns the idempotency key of a request, or undefined if it has none. Throws an ApiError if the key is invalid. */
 export function idempotencyKeyOf(request: IncomingMessage, inQuery: string | undefined): string | undefined {
   const standard = request.headers['idempotency-key'];
   // Node joins several lines into one value with commas, which a retry with a single line would not match.
@@ -64,8 +64,10 @@ export function idempotencyKeyOf(request: IncomingMessage, inQuery: string | und
   if (standard !== undefined && !IDEMPOTENCY_KEY.test(String(standard)))
     throw invalid('the idempotency key must be 1 to 255 printable ASCII characters');
   const given = givenKeyOf(request, inQuery);
-  // Outside the standard header, any text is accepted. A text that cannot be stored as it is gets hashed.
-  return given === undefined || IDEMPOTENCY_KEY.test(given) ? given : hash('sha256', given, 'base64');
+  if (given === undefined || IDEMPOTENCY_KEY.test(given)) return given;
+  if (isGarbled(given)) throw invalid(`the idempotency key ${GARBLED}`);
+  // Outside the standard header, any other text is accepted. It is hashed, because it cannot be stored as it is.
+  return hash('sha256', given, 'base64');
 }
 
 /**

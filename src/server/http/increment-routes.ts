@@ -1,4 +1,5 @@
 /** Declares the routes that increment counters. */
+import { CONTROL_CHARACTERS } from '../../common/crdt/names.ts';
 import { ApiError } from '../store/api-error.ts';
 import type { Counted, Increment, Store } from '../store/store.ts';
 import { badgeQuery, returnUrl, withMaxAmounts } from './access.ts';
@@ -11,12 +12,11 @@ import {
   idempotencyOf,
 } from './idempotency-key.ts';
 import { countedReply } from './negotiation.ts';
-import type { Parameter } from './query.ts';
+import { GARBLED, isGarbled, type Parameter } from './query.ts';
 import { jsonReply, type Reply, valueAfter } from './reply.ts';
 import { type Context, type Exchange, type HeaderDocs, json, key, type RequestBody, route } from './route.ts';
 import { nameOf, objectOf, optional, type Shape, wholeNumber } from './shape.ts';
 import type { Grant } from './tokens.ts';
-import { noReset } from './unsupported-requests.ts';
 
 const howMany = wholeNumber(
   'the amount',
@@ -30,30 +30,24 @@ const amountInQuery: Parameter<number | undefined> = {
   ...amount,
   description: 'The same as `amount` in the body. If the request has both, they must be equal.',
   example: 5,
-  alsoCalled: [
-    'by',
-    'n',
-    'num',
-    'count',
-    'delta',
-    'value',
-    'inc',
-    'incr',
-    'increment',
-    'step',
-    'add',
-    'quantity',
-  ],
 };
 
-const once: Shape<string | undefined> = optional(
-  nameOf(
-    'once',
-    'invalid_body',
-    'An id for a visitor: 1 to 256 bytes of UTF-8 without control characters. Further increments of this counter with the ' +
-      'same id are not counted while the server remembers the visitor (see `once_days` in `/health`).',
-  ),
+const visitorId = nameOf(
+  'once',
+  'invalid_body',
+  'An id for a visitor: 1 to 256 bytes of UTF-8 without control characters or U+FFFD. Further increments of this counter ' +
+    'with the same id are not counted while the server remembers the visitor (see `once_days` in `/health`).',
 );
+
+const once: Shape<string | undefined> = optional({
+  ...visitorId,
+  schema: { ...visitorId.schema, pattern: String.raw`^[^${CONTROL_CHARACTERS}\ufffd]*$` },
+  decode(value) {
+    const id = visitorId.decode(value);
+    if (!isGarbled(id)) return id;
+    throw new ApiError('invalid_body', `once ${GARBLED}`);
+  },
+});
 
 const onceInQuery: Parameter<string | undefined> = {
   ...once,
@@ -61,18 +55,16 @@ const onceInQuery: Parameter<string | undefined> = {
   example: 'visitor-1',
 };
 
-/**
- * Returns a variant of a query parameter that is always refused with `message`. The batch route uses this for `amount`
- * and `once`, which belong in its body and must not be silently ignored in the query.
- */
-const notInQuery = <T>(parameter: Parameter<T>, message: string): Parameter<undefined> => ({
-  ...parameter,
+/** access.ts reads the token before the route runs. It is declared here so that a strict query accepts it. */
+const tokenInQuery: Parameter<undefined> = {
+  schema: { type: 'string' },
+  errors: [],
+  description: 'A restricted token.',
+  example: '',
   isUnlisted: true,
-  decode(given) {
-    if (given === undefined) return undefined;
-    throw new ApiError(parameter.errors[0] ?? 'bad_request', message);
-  },
-});
+  isList: true,
+  decode: () => undefined,
+};
 
 /** The `return_to` field of a form: the URL to redirect to. `returnUrl` checks later whether that URL is allowed. */
 const returnTo: Shape<string | undefined> = optional({
@@ -128,13 +120,11 @@ function incrementOf(name: string, body: IncrementParams, inQuery: Partial<Incre
 
 const retryKey = { 'Idempotency-Key': idempotencyKeyHeader };
 
+/** The query parameters of a batch, whose amounts and visitors are in its body. */
+const queryOfMany = { idempotency_key: idempotencyKeyInQuery, token: tokenInQuery };
+
 /** The query parameters of the routes that increment a single counter. */
-const queryOfOne = {
-  amount: amountInQuery,
-  once: onceInQuery,
-  idempotency_key: idempotencyKeyInQuery,
-  ...noReset,
-};
+const queryOfOne = { amount: amountInQuery, once: onceInQuery, ...queryOfMany };
 
 /** An increment request, with its token's permissions and the idempotency key from its query, if any. */
 interface IncrementExchange extends Exchange {
@@ -235,6 +225,7 @@ export const increment = route('POST /counter/incr/{key}', {
   access: 'increment',
   isWrite: true,
   query: queryOfOne,
+  hasStrictQuery: true,
   body: incrementBody,
   words: {
     tag: 'Counters',
@@ -281,14 +272,8 @@ export const incrementMany = route('POST /counters/incr', {
   needs: 'store',
   access: 'increment',
   isWrite: true,
-  query: {
-    ...queryOfOne,
-    amount: notInQuery(
-      amountInQuery,
-      'in a batch, put "amount" in each increment in the body, not in the query',
-    ),
-    once: notInQuery(onceInQuery, 'in a batch, put "once" in each increment in the body, not in the query'),
-  },
+  query: queryOfMany,
+  hasStrictQuery: true,
   body: {
     name: 'BatchRequest',
     shape: objectOf('the body', { increments }),
@@ -327,6 +312,7 @@ export const incrementShared = route('POST /increment', {
   access: 'increment',
   isWrite: true,
   query: queryOfOne,
+  hasStrictQuery: true,
   body: incrementBody,
   words: {
     tag: 'Shared counter',

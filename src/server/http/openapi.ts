@@ -56,7 +56,8 @@ export function openApiDocument(version: string): Schema {
 }
 
 const DESCRIPTION = `Amounts, totals and values are whole numbers up to 2^53 − 1. The server refuses unknown members in a request
-body, so that a misspelled \`amount\` does not count as 1. Clients must ignore unknown members in a response.
+body, so that a misspelled \`amount\` does not count as 1. A POST that increments also refuses unknown query parameters,
+unless their names begin with \`_\`. Clients must ignore unknown members in a response.
 
 HEAD works wherever GET does. An unknown path gets 404 \`not_found\`. An unsupported method gets 405
 \`method_not_allowed\` with an \`Allow\` header. A CORS preflight request from an allowed origin gets 204.
@@ -207,6 +208,7 @@ function codesOf(route: Route, words: RouteDocs): Set<ErrorCode> {
   const parameters = [...parametersOf(route, words), ...Object.values(query)];
   const codes = [...parameters.flatMap(({ errors: each }) => each), ...(words.errors ?? [])];
   if (body !== undefined) codes.push(...bodyErrors, ...body.shape.errors);
+  if (route.hasStrictQuery) codes.push('invalid_query');
   if (access !== undefined) codes.push('unauthorized', 'forbidden');
   if (access === 'local') codes.push('not_local');
   if (method === 'POST') codes.push('foreign_origin');

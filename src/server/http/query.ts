@@ -1,14 +1,13 @@
 /**
  * Decodes the parameters of a query.
  *
- * Unknown parameters are ignored, because callers add their own to bypass caches or to label their logs. So
- * `?howmany=5` adds 1. Only likely mistakes are refused: a typo of a declared name, or a name in `alsoCalled`.
+ * A POST that increments has a strict query: it refuses every unknown parameter, because ignoring `?qty=5` would add 1
+ * for good. Other requests ignore unknown parameters, which pages add to bypass caches or to label their logs, and only
+ * refuse a typo of a declared name.
  */
-import { isIPv4 } from 'node:net';
 import { didYouMean } from '../../common/runtime/near-miss.ts';
 import { ApiError } from '../store/api-error.ts';
 import { fieldFrom } from './body.ts';
-import { fieldsIn } from './fields.ts';
 import type { Shape, ValuesOf } from './shape.ts';
 
 /** A parameter of the query, or a header. */
@@ -19,26 +18,31 @@ export interface Parameter<T = unknown> extends Shape<T> {
   readonly isList?: boolean;
   /** Matches all names that are accepted for this parameter. */
   readonly spellings?: RegExp;
-  /** Names that callers are likely to use by mistake, in lower case. They are refused with a hint at the correct name. */
-  readonly alsoCalled?: readonly string[];
-  /** Whether the OpenAPI document omits the parameter, because it exists only to be refused or duplicates a header. */
+  /** Whether the OpenAPI document omits the parameter, because it exists only to be refused, or is described elsewhere. */
   readonly isUnlisted?: boolean;
 }
 
 export type Parameters = Readonly<Record<string, Parameter>>;
 
-/** Decodes the declared parameters. Throws an ApiError for an invalid value, or for a name that is a typo of a declared one. */
-export function queryFrom<Query extends Parameters>(search: string, declared?: Query): ValuesOf<Query>;
-export function queryFrom(search: string, declared: Parameters = {}): object {
-  const given = fieldsIn(search);
+/**
+ * Decodes the declared parameters. Throws an ApiError for an invalid value, for a name that is a typo of a declared one,
+ * and for any unknown name if `isStrict` is true.
+ */
+export function queryFrom<Query extends Parameters>(
+  search: string,
+  declared?: Query,
+  isStrict?: boolean,
+): ValuesOf<Query>;
+export function queryFrom(search: string, declared: Parameters = {}, isStrict = false): object {
+  const given = [...new URLSearchParams(search)];
+  if (isStrict) for (const [word] of given) checkIsKnown(word, declared);
   const values: Record<string, unknown> = {};
-  for (const [name, parameter] of Object.entries(declared)) {
-    const { schema, errors, decode, spellings, isList = false } = parameter;
+  for (const [name, { schema, errors, decode, spellings, isList = false }] of Object.entries(declared)) {
     const [code = 'bad_request'] = errors;
     const texts: string[] = [];
     for (const [word, text] of given) {
       if (word === name || spellings?.test(word)) texts.push(text);
-      else if (!Object.hasOwn(declared, word) && isMistakeFor(name, parameter, word.toLowerCase(), text)) {
+      else if (!isStrict && !spellings && !Object.hasOwn(declared, word) && isTypoOf(name, word.toLowerCase())) {
         throw new ApiError(code, `the query has the unknown parameter '${word}'; did you mean ${name}?`);
       }
     }
@@ -49,40 +53,30 @@ export function queryFrom(search: string, declared: Parameters = {}): object {
   return values;
 }
 
-function isMistakeFor(
-  name: string,
-  { schema, spellings, alsoCalled }: Parameter,
-  word: string,
-  text: string,
-): boolean {
-  if (spellings !== undefined) return false;
-  if (alsoCalled?.includes(word)) return schema['type'] !== 'integer' || isAmount(word, text);
-  // A typo rarely affects the first letters, whereas unrelated words differ there: `nonce` and `ounce` are not typos of `once`.
+/** Throws an ApiError unless `word` names a declared parameter, or begins with the underscore of a caller's own label. */
+function checkIsKnown(word: string, declared: Parameters): void {
+  if (Object.hasOwn(declared, word) || word.startsWith('_')) return;
+  if (Object.values(declared).some(({ spellings }) => spellings?.test(word))) return;
+  throw new ApiError(
+    'invalid_query',
+    `the query has the unknown parameter '${word}'; this request only takes ${Object.keys(declared).join(', ')}, and ignores names that begin with _`,
+  );
+}
+
+function isTypoOf(name: string, word: string): boolean {
+  // A typo rarely affects the first letters, whereas unrelated words differ there: `border` is not a typo of `order`.
   const start = name.slice(0, word.length > name.length ? 2 : 1);
   return word.startsWith(start) && didYouMean(word, [name]) !== '';
 }
 
-/** No amount is longer than this in any notation. The limit also bounds the time that the patterns below can take. */
-const MAX_AMOUNT_CHARS = 64;
-/** Digits in groups of three with one kind of separator, as in `1,000,000`, or grouped as in India, as in `10,00,000`. */
-const GROUPED = String.raw`\d{1,3}([.,_' ])\d{3}(?:\1\d{3})*|\d{1,2}(?:,\d\d)+,\d{3}`;
-/** A number with a decimal point or comma and an optional exponent. A plus sign in a query is decoded as a space. */
-const NUMBER = new RegExp(
-  String.raw`^[-+ ]*(?:(?:\d+|${GROUPED})(?:[.,]\d*)?|[.,]\d+)(?:e[-+ ]?\d+)? *$`,
-  'i',
-);
-
 /**
- * Whether the value of a parameter such as `by` is a number, which the caller probably meant as the amount. Names, dates,
- * versions and IP addresses are not numbers, and `n=0.731` is the usual way to bypass a cache.
+ * Whether a text has U+FFFD, which decoders put in place of bytes that are not UTF-8. In Latin-1, `M%FCller` and
+ * `M%F6ller` become the same text, so such a text cannot identify a visitor or a request: the second would not count.
  */
-function isAmount(word: string, text: string): boolean {
-  if (text.length > MAX_AMOUNT_CHARS) return false;
-  if (/^n(?:um)?$/.test(word) && /^0\.\d{3,}$/.test(text)) return false;
-  // One character cannot separate both thousands and decimals, as it would in `1.200.3`.
-  const hasAmbiguousSeparator = /([.,]).*\1(?:\d{0,2}|\d{4,}) *$/.test(text);
-  return NUMBER.test(text) && !hasAmbiguousSeparator && !isIPv4(text);
-}
+export const isGarbled = (text: string): boolean => text.includes('\ufffd');
+
+/** What an error says after the name of a value that is garbled. */
+export const GARBLED = 'is not UTF-8, or has the replacement character U+FFFD: send the original text in UTF-8';
 
 /** Returns the first non-empty string in a list, or undefined if there is none. */
 export const firstText = (texts: unknown): string | undefined =>

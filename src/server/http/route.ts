@@ -87,6 +87,8 @@ interface Declaration<Query, Body> {
   /** Whether the route writes to the store. An overloaded server refuses writes with `too_many_requests`. */
   readonly isWrite?: boolean;
   readonly query?: Query;
+  /** Whether the route refuses query parameters that `query` does not declare, unless their names begin with `_`. */
+  readonly hasStrictQuery?: boolean;
   readonly body?: RequestBody<Body>;
   /** The route's description in the OpenAPI document. Undefined for the internal route that peers use. */
   readonly words?: RouteDocs;
@@ -172,7 +174,7 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
     path,
     async answer(context, { request, beginStream, segment, search, grantNow }) {
       const key = hasKey ? keyFrom(segment) : '';
-      const params = search === '' ? (withoutQuery ??= queryFrom('', query)) : queryFrom(search, query);
+      const params = search === '' ? (withoutQuery ??= queryFrom('', query)) : queryFrom(search, query, rest.hasStrictQuery);
       const { transfers } = context;
       const bytes = body && (await readBody(request, transfers, body.canBeForm, body.maxBytes?.(context)));
       if (bytes !== undefined && !transfers.admitWrite(bytes.length)) throw OVERLOADED;

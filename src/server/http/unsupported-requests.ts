@@ -37,8 +37,6 @@ const refused = (spellings: RegExp, pattern: RegExp, message: string): Parameter
   },
 });
 
-export const noReset = { reset: refused(/^reset$/i, /^(?:|1|true|yes|on)$/i, RESET) };
-
 /** Matches a point or span of time, such as a date, `7d`, `last_30_days` or `today`. */
 const A_TIME =
   /^(?:\d{4}-\d\d(?:-\d\d)?|\d+(?:[hdwy]|mo)|(?:last|this|past|\d)[-_ \d]*(?:hour|day|week|month|year)s?|today|yesterday)$/i;
@@ -46,11 +44,12 @@ const A_TIME =
 const A_PERIOD = new RegExp(`${A_TIME.source}|^(?:(?:hour|day|week|month|year)(?:s|ly)?|daily)$`, 'i');
 
 /**
- * The parameters that routes which read refuse, because they ask for a period. Values that are not clearly a period are
- * ignored, such as `from=daily` in a newsletter's link, `start=0` from a table, or a timestamp that bypasses a cache.
+ * The parameters that routes which read refuse, because they ask for a reset or a period. Values that are not clearly a
+ * period are ignored, such as `from=daily` in a newsletter's link, `start=0` from a table, or a timestamp that
+ * bypasses a cache.
  */
 export const noPeriod = {
-  ...noReset,
+  reset: refused(/^reset$/i, /^(?:|1|true|yes|on)$/i, RESET),
   period: refused(/^(?:period|range|interval|window|timeframe|since|until)$/i, A_PERIOD, PERIOD),
   from: refused(/^(?:from|to|start|end)$/i, A_TIME, PERIOD),
   days: refused(/^days$/i, /^\d+$/, PERIOD),

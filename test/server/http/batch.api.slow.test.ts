@@ -58,7 +58,7 @@ test('if the increments of one key in a batch together exceed 2^53 - 1, nothing 
 
 test('a batch with an amount in the query is refused, because the amount could be for any of its counters', async () => {
   const answer = await server.post('/counters/incr?amount=5', { increments: [{ key: 'query' }] });
-  expect(errorOf(answer)).toBe('400 invalid_amount');
+  expect(errorOf(answer)).toBe('400 invalid_query');
   expect((await server.read('query')).value).toBe(0);
 });
 

@@ -1,7 +1,4 @@
-/**
- * Tests that a parameter which looks as if it should change a count is either honoured or refused, and that unrelated
- * parameters are ignored.
- */
+/** Tests that a parameter which could change a count is either honoured or refused. */
 import { describe, expect, test } from 'vitest';
 import { errorOf } from '../../support/http/api-error.ts';
 import { textOf } from '../../support/docs/documents.ts';
@@ -15,86 +12,99 @@ const server = await startServer({
 });
 const value = async (key: string): Promise<number> => (await server.read(key)).value;
 
-test.each([
-  'nonce=123',
-  'ounce=1',
-  'account=17',
-  'mount=2',
-  'by=ann',
-  'by=10.0.0.7',
-  'by=192.168.100.200',
-  'by=192.168.100.7',
-  'by=1.2.3',
-  'by=1.200.3',
-  'by=26.12.2026',
-  'by=2026-12-26',
-  'value=1,2,3',
-  'by=%2B49+170+1234567',
-  'step=3_1',
-  'step=checkout',
-  'n=0.731',
-  'from=feed',
-])('an increment ignores the unrelated parameter ?%s, and adds 1', async (query) => {
-  const before = await value('plain');
-  expect((await server.post(`/counter/incr/plain?${query}`)).status).toBe(200);
-  expect(await value('plain')).toBe(before + 1);
+describe.each([
+  ['/counter/incr/strict', 'strict', {}],
+  ['/increment', 'default', {}],
+  ['/counters/incr', 'strict', { increments: [{ key: 'strict' }] }],
+])('POST %s', (path, key, body) => {
+  test.each([
+    ['qty=5', 'qty'],
+    ['by=ann', 'by'],
+    ['Amount=5', 'Amount'],
+    ['amount[]=5', 'amount[]'],
+    ['_=1&amp;once=ann', 'amp;once'],
+    ['reset=true', 'reset'],
+    ['return_to=/', 'return_to'],
+    ['constructor=1', 'constructor'],
+    ['5', '5'],
+    ['=5', ''],
+  ])('with ?%s is refused, names the unknown parameter, and counts nothing', async (query, name) => {
+    const before = await value(key);
+    const answer = await server.post(`${path}?${query}`, body);
+    expect(errorOf(answer)).toBe('400 invalid_query');
+    expect(answer.body).toContain(`unknown parameter '${name}'`);
+    expect(await value(key)).toBe(before);
+  });
+
+  test.each(['_=1700000000', '_amount=5&_from=feed&_from=100%', '__proto__=%FC', 'token=any', '&'])(
+    'with ?%s adds 1, because it has no unknown parameter other than names that begin with an underscore',
+    async (query) => {
+      const before = await value(key);
+      expect((await server.post(`${path}?${query}`, body)).status).toBe(200);
+      expect(await value(key)).toBe(before + 1);
+    },
+  );
 });
 
-test.each([
-  'onec=a',
-  'Once=a',
-  'ammount=5',
-  'anount=5',
-  'value=9.99',
-  'delta=0.125',
-  'by=1,000',
-  'by=1.000.000',
-  'value=1.234,50',
-  'value=1,234,567.5',
-  'value=1+234,5',
-  'value=1,00,000',
-  'value=9,99',
-  'by=+5',
-  'n=.5',
-  'quantity=1e+3',
-])(
-  'an increment with ?%s is refused, because that looks like a misnamed amount or once parameter',
-  async (query) => {
-    expect((await server.post(`/counter/incr/typo?${query}`)).status).toBe(400);
-  },
-);
+describe('two names that differ only in a letter beyond ASCII', () => {
+  const NAMES = ['Müller', 'Möller'];
+  const IN_LATIN_1 = ['M%FCller', 'M%F6ller'];
+  const sendBody = (path: string, type: string, body: string | Buffer) =>
+    server.ask('POST', path, { 'content-type': `application/${type}` }, body);
 
-test.each([
-  ['idempotency keys', (text: string) => server.post(`/counter/incr/latin?idempotency_key=${text}`)],
-  ['visitors in a query', (text: string) => server.post(`/counter/incr/latin?once=q${text}`)],
-  [
-    'visitors in a form',
-    (text: string) =>
-      server.ask(
-        'POST',
-        '/counter/incr/latin',
-        { 'content-type': 'application/x-www-form-urlencoded' },
-        `once=f${text}`,
-      ),
-  ],
-])(
-  '%s that differ only in bytes that are not valid UTF-8 are treated as different, and each counts once',
-  async (_, send) => {
-    const texts = ['M%FCller', 'M%F6ller', 'M%C3%BCller', 'M%25FCller', 'M%EF%BF%BDller'];
-    const before = await value('latin');
-    for (const text of [...texts, ...texts, 'M%fcller']) expect((await send(text)).status).toBe(200);
-    expect(await value('latin')).toBe(before + texts.length);
-  },
-);
+  /** Each function sends a percent-encoded name in an increment of the counter `key`. */
+  const inUrlEncoding = [
+    ['once in a query', (key: string, name: string) => server.post(`/counter/incr/${key}?once=${name}`)],
+    [
+      'once in a form',
+      (key: string, name: string) => sendBody(`/counter/incr/${key}`, 'x-www-form-urlencoded', `once=${name}`),
+    ],
+    [
+      'idempotency keys in a query',
+      (key: string, name: string) => server.post(`/counter/incr/${key}?idempotency_key=${name}`),
+    ],
+  ] as const;
 
-test('a parameter that ends in a truncated UTF-8 character is accepted, and its other characters are decoded correctly', async () => {
+  test.each(inUrlEncoding)('each count once as %s in UTF-8', async (way, send) => {
+    for (const name of [...NAMES, ...NAMES]) await send(encodeURIComponent(way), encodeURIComponent(name));
+    expect(await value(way)).toBe(2);
+  });
+
+  test.each(inUrlEncoding)('are refused as %s in Latin-1, or with a truncated character', async (_, send) => {
+    for (const name of [...IN_LATIN_1, 'M%C3', 'M%EF%BF%BDller']) {
+      const { status, body } = await send('latin', name);
+      expect([status, body]).toEqual([400, expect.stringContaining('is not UTF-8')]);
+    }
+    expect(await value('latin')).toBe(0);
+  });
+
+  test.each([
+    ['a form with a raw Latin-1 byte', '/counter/incr/raw', 'x-www-form-urlencoded', 'once=Müller'],
+    ['JSON in Latin-1', '/counter/incr/raw', 'json', '{"once":"Müller"}'],
+    ['JSON after the caller has decoded them wrongly', '/counter/incr/raw', 'json', '{"once":"M\\ufffdller"}'],
+    ['a batch', '/counters/incr', 'json', '{"increments":[{"key":"raw","once":"M\\ufffdller"}]}'],
+  ])('are refused as once in %s', async (_, path, type, text) => {
+    const { status, body } = await sendBody(path, type, Buffer.from(text, 'latin1'));
+    expect([status, body]).toEqual([400, expect.stringContaining('UTF-8')]);
+    expect(await value('raw')).toBe(0);
+  });
+
+  test('each count once as Latin-1 in the header X-Idempotency-Key', async () => {
+    for (const name of [...NAMES, ...NAMES])
+      await server.post('/counter/incr/header', undefined, { 'x-idempotency-key': name });
+    expect(await value('header')).toBe(2);
+  });
+
+  test.each(['once', 'idempotency_key'])('both count as ?%s of a view in Latin-1', async (parameter) => {
+    for (const name of IN_LATIN_1)
+      expect((await server.get(`/views/views%2F${parameter}.svg?${parameter}=${name}`)).status).toBe(200);
+    expect(await value(`views/${parameter}`)).toBe(2);
+  });
+});
+
+test('a label that ends in a truncated UTF-8 character is accepted, and its other characters are decoded correctly', async () => {
   const cutOff = `${encodeURIComponent('я'.repeat(100))}%D1`;
-  expect((await server.post(`/counter/incr/cut?once=${cutOff}`)).status).toBe(200);
   expect((await server.get(`/badge/cut.svg?label=${cutOff}`)).body).toContain('яяя');
-});
-
-test('an increment ignores ?by= with a number of thousands of digits, instead of refusing it as a misnamed amount', async () => {
-  expect((await server.post(`/counter/incr/long?by=1${',000'.repeat(3000)}`)).status).toBe(200);
 });
 
 describe('a request for a /views/ badge', () => {
@@ -108,7 +118,7 @@ describe('a request for a /views/ badge', () => {
     expect(await value(`views/${name}`)).toBe(1);
   });
 
-  test.each(['amount=5', 'once=', `once=${'x'.repeat(300)}`, 'onec=a', 'once=a&once=b', 'idempotency_key='])(
+  test.each(['amount=5', 'qty=5', 'once=', `once=${'x'.repeat(300)}`, 'onec=a', 'once=a&once=b', 'idempotency_key='])(
     'with the unusable query ?%s still succeeds, and adds 1',
     async (query) => {
       const before = await value('views/odd');
@@ -182,7 +192,7 @@ test.each([
   ['DELETE', '/counter/x', 'Start again from 0'],
   ['DELETE', '/counters', 'Start again from 0'],
   ['PUT', '/counter/x', 'Start again from 0'],
-  ['POST', '/counter/incr/x?reset=true', 'Start again from 0'],
+  ['GET', '/counter/x?reset=true', 'Start again from 0'],
   ['POST', '/counter/decr/x', 'Count down'],
   ['GET', '/counter/x?period=week', 'Count by day or week'],
   ['GET', '/counter/x?since=month', 'Count by day or week'],

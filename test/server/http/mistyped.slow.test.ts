@@ -2,7 +2,7 @@
  * Tests typical mistakes in requests. A request that is almost right must count nothing, and its error must say what to
  * send instead.
  */
-import { describe, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { errorOf } from '../../support/http/api-error.ts';
 import { exchangeBytes } from '../../support/http/connection.ts';
 import { startServer } from '../../support/process/server-process.ts';
@@ -12,35 +12,11 @@ const server = await startServer({ env: { TOKEN: 'the-token-of-the-server' } });
 const ask = (method: string, path: string, headers: Record<string, string> = {}, body?: string) =>
   server.ask(method, path, { authorization: 'Bearer the-token-of-the-server', ...headers }, body);
 
-const ofAmount = [
-  'by=5',
-  'n=5',
-  'count=5',
-  'delta=5',
-  'Amount=5',
-  'AMOUNT=5',
-  'amuont=5',
-  'amount[]=5',
-  'inc=5',
-];
-
-describe.each(['/counter/incr/q', '/increment', '/counters/incr'])(
-  'POST %s with a misnamed amount in the query',
-  (path) => {
-    test.each(ofAmount)(
-      'is refused for ?%s, with an error that names both that parameter and amount',
-      async (query) => {
-        const answer = await ask('POST', `${path}?${query}`, { 'content-type': 'application/json' }, '{}');
-        expect(errorOf(answer)).toBe('400 invalid_amount');
-        expect(answer.body).toContain(`'${query.replace('=5', '')}'; did you mean amount?`);
-      },
-    );
-
-    test('has not changed any counter', async () => {
-      expect([(await server.read('q')).value, (await server.read('default')).value]).toEqual([0, 0]);
-    });
-  },
-);
+test('an increment with an unknown query parameter gets an error that lists the parameters which it takes', async () => {
+  expect((await ask('POST', '/counter/incr/q?qty=5')).body).toContain(
+    "'qty'; this request only takes amount, once, idempotency_key, token, and ignores names that begin with _",
+  );
+});
 
 test.each([
   ['prefx=likes', 'invalid_prefix', 'prefix'],
@@ -64,7 +40,6 @@ test.each([
   ['GET', '/counters?page=2&per_page=20&sort=name&offset=0&size=5'],
   ['GET', '/metrics?target=localhost:8080&module=http'],
   ['GET', '/counter/some?nocache=1'],
-  ['POST', '/counter/incr/some?_=17&ts=5&fbclid=x'],
 ])('unrelated query parameters are ignored in %s %s', async (method, path) => {
   expect((await ask(method, path)).status).toBe(200);
 });

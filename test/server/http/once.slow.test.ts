@@ -55,8 +55,8 @@ test.each([
   ['/counter/incr/no?once=ann', '{"once":"bob"}', 'invalid_body'],
   ['/counter/incr/no?once=', '{}', 'invalid_body'],
   ['/counter/incr/no?once=a&once=b', '{}', 'invalid_body'],
-  ['/counter/incr/no?Once=ann', '{}', 'invalid_body'],
-  ['/counters/incr?once=ann', '{"increments":[{"key":"no"}]}', 'invalid_body'],
+  ['/counter/incr/no?Once=ann', '{}', 'invalid_query'],
+  ['/counters/incr?once=ann', '{"increments":[{"key":"no"}]}', 'invalid_query'],
 ])(
   'an invalid use of once, in %s with the body %s, is refused and counts nothing',
   async (path, body, code) => {

@@ -118,10 +118,10 @@ const FOREIGN = ['?nonce', '?_', '?t', '?v', '?id', '?ref', '?format', '?utm_sou
  */
 function spellingsOf({ route }: Operation): string[] {
   const { query = {} } = routes.find(({ method, path }) => `${method} ${path}` === route) ?? {};
-  return Object.entries(query).flatMap(([name, { spellings, alsoCalled = [] }]) => {
+  return Object.entries(query).flatMap(([name, { spellings }]) => {
     if (spellings === undefined) {
       const typo = name.slice(0, -2) + name.slice(-1) + name.slice(-2, -1);
-      return [name, typo, name.toUpperCase(), ...alsoCalled].map((each) => `?${each}`);
+      return [name, typo, name.toUpperCase()].map((each) => `?${each}`);
     }
     const names = [...new Set(sample(fc.stringMatching(new RegExp(spellings.source)), 100))];
     // If a pattern matches many spellings, only the shortest and the longest are used.
