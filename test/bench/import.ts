@@ -29,7 +29,7 @@ async function main(sizes: readonly number[]): Promise<void> {
       writeFileSync(file, text);
       const server = await startServer();
       const url = ['--url', `http://127.0.0.1:${server.port}`];
-      const importing = ['import', '--from', file, ...url];
+      const importing = ['import', '--from', file, '--yes', ...url];
       const times = [
         await timed(importing),
         await timed(importing),

@@ -111,7 +111,7 @@ describe('the recipe for removing counters', () => {
     const copyCounts = [
       `${renameFunction}\n${renameExample}`,
       `${commandWith('48210', 'Start at a value')} -fH "Authorization: Bearer $token"`,
-      'echo night,100 | TOKEN="$token" g-counter-server import --from - --url "$url" --source blog',
+      'echo night,100 | TOKEN="$token" g-counter-server import --from - --url "$url" --source blog --yes',
     ].join(' &&\n');
     const old = await startPrivate();
     await add(old, { a: 1, teas: 8, tea: 5 });

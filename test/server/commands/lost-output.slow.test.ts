@@ -30,7 +30,7 @@ const urlOf = (server: ServerProcess): string[] => ['--url', `http://${addressOf
 /** Starts a server, and imports `CSV` into it. */
 async function filledServer(args: readonly string[] = []): Promise<ServerProcess> {
   const server = await startServer(args.length > 0 ? { isBare: true, args: ['--port', '0', ...args] } : {});
-  expect(await run(SERVER, ['import', '--from', csvFile, ...urlOf(server)])).toMatchObject({ status: 0 });
+  expect(await run(SERVER, ['import', '--from', csvFile, '--yes', ...urlOf(server)])).toMatchObject({ status: 0 });
   return server;
 }
 
@@ -165,7 +165,7 @@ test("an export to a file succeeds under Node's permission model, which forbids 
 describe('although its output is cut short,', () => {
   test('import stores all counters and exits with status 0', async () => {
     const url = urlOf(await startServer());
-    expect(await withRoom(5, ['import', '--from', csvFile, ...url])).toMatchObject({ status: 0 });
+    expect(await withRoom(5, ['import', '--from', csvFile, '--yes', ...url])).toMatchObject({ status: 0 });
     expect((await run(SERVER, ['export', ...url, '--format', 'csv'])).stdout).toBe(CSV);
   });
 

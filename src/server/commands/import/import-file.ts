@@ -2,12 +2,9 @@
  * Imports a file of counts into a running server.
  *
  * Counters only grow, so an import cannot be undone. The whole file is therefore checked and compared with the server
- * before anything is written. In a terminal, the user sees a preview and has to confirm it.
+ * before anything is written. The user then sees a preview, and has to confirm it.
  */
-import { openSync } from 'node:fs';
-import { stderr, stdin, stdout } from 'node:process';
-import { createInterface } from 'node:readline';
-import { ReadStream } from 'node:tty';
+import { stderr, stdout } from 'node:process';
 import { choiceFrom, notOf, UsageError } from '../../../common/cli/arguments.ts';
 import * as flag from '../../../common/cli/flags.ts';
 import type { ValuesOf } from '../../../common/cli/settings.ts';
@@ -18,6 +15,7 @@ import { printable } from '../../../common/runtime/quoting.ts';
 import { showProgress } from '../../../common/runtime/status-line.ts';
 import { systemClock } from '../../../common/runtime/system.ts';
 import type { RemoteServer } from '../../http/remote-server.ts';
+import { confirm } from './confirmation.ts';
 import { type Counts, countsOf } from './counts/counts.ts';
 import { MARKS } from './counts/numbers.ts';
 import { BadFile, shown } from './counts/table.ts';
@@ -31,7 +29,7 @@ const toggle = (usage: string, help: string) => withoutVariable(flag.toggle(usag
 
 export const fileFlags = {
   dryRun: toggle('--dry-run', 'show what would happen, and write nothing'),
-  yes: toggle('--yes', 'do not ask for confirmation in a terminal'),
+  yes: toggle('--yes', 'confirm the import in advance, as a script has to'),
   prefix: prefixFlag('put this text before each key'),
   paths: toggle('--paths', 'convert paths and URLs to the keys that docs/views.js counts under'),
   source: text(
@@ -64,7 +62,7 @@ export const fileFlags = {
     String,
   ),
   sumTotals: toggle('--sum-totals', 'add up the inner numbers of JSON such as {"tea": {"a": 1, "b": 2}}'),
-  force: toggle('--force', 'import a row labeled as a total, or totals that the server already has'),
+  force: toggle('--force', 'import a row labeled as a total, or totals that the server already has; with --yes, accept warnings that a count may be too large'),
 };
 
 type FileOptions = ValuesOf<typeof fileFlags>;
@@ -94,41 +92,16 @@ export async function importFile(path: string, server: RemoteServer, options: Fi
   for (const line of [`${printable(name)}: ${format}`, ...columns]) say(line);
   const plan = await planned(counts, server, options).catch(refuse);
   describe(counts, plan);
+  const overcountWarnings = [...counts.overcountWarnings, ...plan.overcountWarnings];
+  if (overcountWarnings.length > 0) say('a count may be too large:');
+  for (const warning of overcountWarnings) say(`  warning: ${warning}`);
   if (options.dryRun) return say(`would add ${summaryOf(plan)}`);
-  const keyboard = options.yes || plan.changes.length === 0 ? undefined : keyboardOf(path);
-  if (keyboard !== undefined) {
+  if (plan.changes.length > 0) {
     say(`would add ${summaryOf(plan)}`);
-    if (!(await isConfirmed(keyboard))) throw new Error('nothing was imported');
+    await confirm(path, overcountWarnings.length > 0, options);
   }
   await write(plan, server);
   say(`added ${summaryOf(plan)}`);
-}
-
-/**
- * Returns the terminal from which to read the user's confirmation, or undefined if stdout or stdin is not a terminal.
- * If the file comes from stdin, `/dev/tty` takes the place of stdin, and the result is undefined if `/dev/tty` cannot
- * be opened.
- */
-function keyboardOf(path: string): ReadStream | undefined {
-  if (!stdout.isTTY) return undefined;
-  if (path !== STDIN) return stdin.isTTY ? stdin : undefined;
-  try {
-    return new ReadStream(openSync('/dev/tty', 'r'));
-  } catch {
-    return undefined;
-  }
-}
-
-async function isConfirmed(keyboard: ReadStream): Promise<boolean> {
-  stdout.write('This cannot be undone. Import? [y/N] ');
-  try {
-    for await (const answer of createInterface({ input: keyboard })) return /^y(?:es)?$/i.test(answer.trim());
-    // The user pressed Ctrl-D, which leaves the cursor on the line of the question.
-    stdout.write('\n');
-    return false;
-  } finally {
-    keyboard.destroy();
-  }
 }
 
 async function planned(counts: Counts, server: RemoteServer, options: FileOptions): Promise<Plan> {

@@ -40,6 +40,9 @@ export interface Plan {
   readonly same: number;
   /** The number of counters that already have more than the file's count from this source. They stay as they are. */
   readonly larger: number;
+  /** Warnings that the server may already have the file's counts, so that the import would double them. */
+  readonly overcountWarnings: readonly string[];
+  /** All other warnings. */
   readonly warnings: readonly string[];
 }
 
@@ -109,10 +112,9 @@ export async function planImport(file: Counts, list: List, options: SourceOption
   const comparison = await compare(file, countersAround(keys, list), totalName);
   const { values, hiddenSums, earlierTotals, unchanged, imports } = comparison;
   const own = imports.get(totalName);
-  const warnings = [
-    ...checkSource(file, keys.length, comparison, own, options),
-    ...lowerBoundWarning(hiddenSums.size),
-  ];
+  const overcountWarnings = checkSource(file, keys.length, comparison, own, options);
+  const [same, larger] = [own?.same ?? 0, own?.shrunk ?? 0];
+  const warnings = [...shrunkWarning(larger, source), ...lowerBoundWarning(hiddenSums.size)];
 
   const changes: Change[] = [];
   for (const key of keys) {
@@ -129,7 +131,7 @@ export async function planImport(file: Counts, list: List, options: SourceOption
     }
     changes.push({ key, total, added, before, after: Math.max(before, sum) });
   }
-  return { source, totalName, changes, same: own?.same ?? 0, larger: own?.shrunk ?? 0, warnings };
+  return { source, totalName, changes, same, larger, overcountWarnings, warnings };
 }
 
 /** Keeps only a few numbers for each counter, because the file and the server can have millions of keys in common. */
@@ -194,8 +196,8 @@ const LIKE_OWN_EXPORT = 'the server already has these counts, as if the file wer
 
 /**
  * Throws a BadFile if the import could double counts or drop them, and the flags do not say what the user wants.
- * Otherwise returns warnings. `keys` is the number of the file's counts that are not 0, and `own` describes the earlier
- * import from the same source, if there was one.
+ * Otherwise returns the warnings that the import may double counts. `keys` is the number of the file's counts that are
+ * not 0, and `own` describes the earlier import from the same source, if there was one.
  */
 function checkSource(
   file: Counts,
@@ -230,7 +232,7 @@ function checkSource(
   if (update) {
     if (own === undefined) throw unknownSourceRefusal(source ?? '', earlier);
     // Nightly totals often match the server's values by chance, so only warn if the file has the form of an export.
-    return [...doublingWarning(isLikeExport && file.isExport), ...shrunkWarning(own)];
+    return doublingWarning(isLikeExport && file.isExport);
   }
   if (own !== undefined && hasDifferences(own)) throw secondFileRefusal([own], isLikeExport);
   // If the source has the same counts already, this repeats or completes an import that was allowed before.
@@ -248,7 +250,7 @@ function checkSource(
   ];
 }
 
-function shrunkWarning({ shrunk, source }: EarlierImport): string[] {
+function shrunkWarning(shrunk: number, source: string): string[] {
   if (shrunk === 0) return [];
   return [
     `the file has a smaller count than before for ${shrunk} of the keys from the source ${source}, and --update never lowers a count. If the file covers another period or part instead of newer totals, it needs a new --source`,

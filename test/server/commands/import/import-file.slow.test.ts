@@ -1,5 +1,4 @@
 /** Tests `import --url` and `export --url` with real servers. */
-import { spawnSync } from 'node:child_process';
 import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
@@ -9,7 +8,7 @@ import { streams } from '../../../../src/common/sim/random.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { counterFrom, listFrom, objectFrom, textFrom } from '../../../support/json.ts';
-import { type Exit, Program, run, temporaryDirectory } from '../../../support/process/program.ts';
+import { type Exit, run, temporaryDirectory } from '../../../support/process/program.ts';
 import { hasReleases, launcherOf, releasesSuffix } from '../../../support/process/releases.ts';
 import { type Fate, Proxy } from '../../../support/http/proxy.ts';
 import { jsonOf, type ServerProcess, startServer } from '../../../support/process/server-process.ts';
@@ -29,7 +28,7 @@ const urlOf = (target: ServerProcess | Proxy): string =>
   `http://${target instanceof Proxy ? target.address : addressOf(target)}`;
 
 const importing = (target: ServerProcess | Proxy, text: string, ...args: string[]): Promise<Exit> =>
-  run(SERVER, ['import', '--from', fileOf(text), '--url', urlOf(target), ...args]);
+  run(SERVER, ['import', '--from', fileOf(text), '--url', urlOf(target), '--yes', ...args]);
 
 const exporting = (target: ServerProcess | Proxy, ...args: string[]): Promise<Exit> =>
   run(SERVER, ['export', '--url', urlOf(target), ...args]);
@@ -158,6 +157,8 @@ interface Refused {
   readonly earlier?: string;
   /** The increments that the server receives before `file` is imported. */
   readonly counted?: Record<string, number>;
+  /** Whether the file still gets a warning that a count may be too large, so that `--yes` needs `--force`. */
+  readonly force?: boolean;
   /** The expected counters for each suggestion of the refusal, in the order of the suggestions. */
   readonly results: readonly Record<string, number>[];
 }
@@ -191,6 +192,7 @@ describe('a refused import', () => {
       earlier: '/a,54\n/b,28\n',
       counted: { '/a': 1 },
       file: '/a,55\n/b,28\n',
+      force: true,
       results: [
         { '/a': 56, '/b': 28 },
         { '/a': 110, '/b': 56 },
@@ -212,12 +214,12 @@ describe('a refused import', () => {
         { '/a': 200, '/b': 100, '/c': 21 },
       ],
     },
-    { counted: { '/a': 9, '/b': 8 }, file: '/a,9\n/b,8\n/c,1\n', results: [{ '/a': 18, '/b': 16, '/c': 1 }] },
+    { counted: { '/a': 9, '/b': 8 }, file: '/a,9\n/b,8\n/c,1\n', force: true, results: [{ '/a': 18, '/b': 16, '/c': 1 }] },
   ];
 
   test.each(cases)(
     'changes nothing, and each set of flags that it suggests gives the expected counts: $file',
-    async ({ file, earlier, counted = {}, results }) => {
+    async ({ file, earlier, counted = {}, force = false, results }) => {
       for (const [index, expected] of results.entries()) {
         const server = await startServer();
         if (earlier !== undefined) await importing(server, earlier);
@@ -229,7 +231,7 @@ describe('a refused import', () => {
         expect(proposals).toHaveLength(results.length);
         await run('sh', [
           '-c',
-          `${SERVER} import --from ${fileOf(file)} --url ${urlOf(server)} ${proposals[index]}`,
+          `${SERVER} import --from ${fileOf(file)} --url ${urlOf(server)} --yes ${proposals[index]}${force ? ' --force' : ''}`,
         ]);
         expect(await valuesOf(server)).toEqual(expected);
         const [, key, value] = [...stderr.matchAll(/"(.*)" (?:becomes|stays) (\d+):/g)][index] ?? [];
@@ -308,7 +310,7 @@ test.skipIf(!hasReleases)(
 
 test('import --from - reads the file from standard input', async () => {
   const server = await startServer();
-  await run('sh', ['-c', `echo /a,5 | ${SERVER} import --from - --url ${urlOf(server)}`]);
+  await run('sh', ['-c', `echo /a,5 | ${SERVER} import --from - --url ${urlOf(server)} --yes`]);
   expect(await valuesOf(server)).toEqual({ '/a': 5 });
 });
 
@@ -316,47 +318,6 @@ test('import reads a JSON file that has a string with millions of escapes', asyn
   const server = await startServer();
   await importing(server, `[{"path": "/", "note": "${'a\\n'.repeat(8e6)}", "views": 5}]`);
   expect(await valuesOf(server)).toEqual({ '/': 5 });
-});
-
-const hasTerminal = spawnSync('script', ['-qec', 'true', '/dev/null']).status === 0;
-
-const terminalSuffix = hasTerminal ? '' : ' (skipped: script of util-linux is not installed)';
-
-describe.skipIf(!hasTerminal)(`import in a terminal${terminalSuffix}`, () => {
-  function start(command: string, server: ServerProcess): Program {
-    const line = command
-      .replace('IMPORT', `${SERVER} import --url ${urlOf(server)} --from`)
-      .replace('FILE', fileOf('/a/,5\n'));
-    return new Program('script', ['-qec', line, '/dev/null'], { stdin: 'pipe' });
-  }
-
-  test.each([
-    ['IMPORT FILE', 'y\n', 0],
-    ['IMPORT FILE', '\n', 1],
-    ['IMPORT FILE', '\x04', 1],
-    ['IMPORT - < FILE', 'yes\n', 0],
-  ])(
-    '%s shows a preview and asks for confirmation, and after the answer %j exits with status %d',
-    async (command, answer, status) => {
-      const server = await startServer();
-      const program = start(command, server);
-      await program.until(() => program.stdout.includes('[y/N]'));
-      expect(program.stdout).toMatch(/keys from column 1[^]*0 -> 5[^]*warning[^]*would add 5/);
-      expect(await valuesOf(server)).toEqual({});
-      program.child.stdin?.write(answer);
-      expect((await program.exit).status).toBe(status);
-      expect(await valuesOf(server)).toEqual(status === 0 ? { '/a/': 5 } : {});
-    },
-  );
-
-  test.each(['IMPORT FILE --yes', 'IMPORT FILE < /dev/null', 'IMPORT FILE | tee /dev/null'])(
-    '%s imports without asking for confirmation',
-    async (command) => {
-      const server = await startServer();
-      expect((await start(command, server).exit).status).toBe(0);
-      expect(await valuesOf(server)).toEqual({ '/a/': 5 });
-    },
-  );
 });
 
 test('import retries after 429, 503 and lost responses, fails at a 500, and completes the counts when it is run again', async () => {

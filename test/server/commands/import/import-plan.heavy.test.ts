@@ -11,7 +11,7 @@ import { historyOf, valuesAfter } from './honest-files.ts';
 import { isListedRefusal } from './refusals.ts';
 
 class Server {
-  /** The warnings of the latest successful import. */
+  /** The warnings of the latest successful import that it may double counts. */
   warnings: readonly string[] = [];
   readonly #counters = new Map<string, Map<string, number>>();
 
@@ -32,8 +32,8 @@ class Server {
     }
     try {
       const all = { source: undefined, update: false, force: false, ...options };
-      const { changes, totalName, warnings } = await planImport(countsOf(file, all), list, all);
-      this.warnings = warnings;
+      const { changes, totalName, overcountWarnings } = await planImport(countsOf(file, all), list, all);
+      this.warnings = overcountWarnings;
       for (const { key, total } of changes) this.#set(key, totalName, total);
       return '';
     } catch (error) {

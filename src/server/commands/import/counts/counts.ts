@@ -33,8 +33,10 @@ export interface Counts {
   readonly exportedTotals: ReadonlyMap<string, ReadonlyMap<string, number>>;
   /** Lines for the user that describe the file's format, the parts that are not read, and the chosen columns. */
   readonly reading: readonly string[];
-  /** Lines for the user about possible problems in the file. Most of them begin with "warning:". */
+  /** Lines for the user about other possible problems in the file. Most of them begin with "warning:". */
   readonly remarks: readonly string[];
+  /** The warnings that a count may be too large, as that of a row of totals is. `--yes` alone does not accept them. */
+  readonly overcountWarnings: readonly string[];
 }
 
 /**
@@ -54,6 +56,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
       exportedTotals: new Map(),
       reading: [format, ...unread],
       remarks: [],
+      overcountWarnings: [],
     };
   }
   const columns = chooseColumns(table, options);
@@ -89,22 +92,24 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     }
     byKey.set(key, sum);
     rows++;
-    if (earlier !== undefined) sharedKeys.addRepeat(String(name), line);
+    if (earlier !== undefined) sharedKeys.addRepeat(String(name));
     // With --paths, rows that are written differently can have the same key.
     if (earlier === undefined || options.paths) keyRemarks.add(String(name), key);
     const row = { name: String(name), key, count, line };
     totalRows.add(row);
-    subtotals.add(row, cells, columns.key);
+    subtotals.add(row, cells, columns.key, earlier);
   }
-  if (columns.count !== undefined && table.isReport && !options.force) subtotals.check(byKey);
-  const { isHistory, warnings } = sharedKeys.check({
+  const labeled = columns.count === undefined ? [] : subtotals.checkLabels(byKey, table.isReport && !options.force);
+  const { kind, warnings, overcountWarnings: ofSharedKeys } = sharedKeys.check({
     isOneCounter: byKey.size === 1,
     isKeyChosen: options.keyColumn !== undefined,
   });
   const remarks = [...warningsOnLists(table, columns, options), ...warnings, ...keyRemarks.lines()];
-  if (columns.count !== undefined)
-    remarks.push(...totalRows.check(table, options.force ?? false, isHistory ? byKey : undefined));
-  else if (table.names.length > 1) {
+  const overcountWarnings = [...labeled, ...ofSharedKeys];
+  if (columns.count !== undefined) {
+    if (overcountWarnings.length === 0 && kind !== 'history') overcountWarnings.push(...subtotals.warningsOnSums(byKey));
+    overcountWarnings.push(...totalRows.check(table, options.force ?? false, kind === undefined ? undefined : byKey));
+  } else if (table.names.length > 1) {
     remarks.push('warning: every row counts as one visit, including any rows of bots or events');
   }
   // This refusal comes last, so that the flag is only suggested if the import will succeed with it.
@@ -113,7 +118,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   }
   const reading = [format, ...unread, ...readingOf(table, columns)];
   const exportedTotals = options.prefix ? new Map() : exportedTotalsOf(table);
-  return { byKey, rows, skipped, isExport, exportedTotals, reading, remarks };
+  return { byKey, rows, skipped, isExport, exportedTotals, reading, remarks, overcountWarnings };
 }
 
 /** Keeps only the totals with a `~` in their names: those of random replica ids and of imports. */

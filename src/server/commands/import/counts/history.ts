@@ -49,6 +49,13 @@ export class History {
     }
     return differInDate;
   }
+
+  /** Whether one row has a date where the other has a date of another form or no date, as `2026-01` and `All` do. */
+  mixesPeriods(row: readonly Cell[], other: readonly Cell[]): boolean {
+    return this.#columns.some(
+      ({ index, formOf }) => formOf(textOf(row[index])) !== formOf(textOf(other[index])),
+    );
+  }
 }
 
 function formsIn({ name, cells }: Column): FormOfDate {

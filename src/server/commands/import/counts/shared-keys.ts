@@ -10,12 +10,6 @@ import { History } from './history.ts';
 import { looksLikePath } from './paths.ts';
 import { BadFile, type Cell, MAX_LISTED, shown, someOf, type Table } from './table.ts';
 
-/**
- * Once a warning is certain, its details are only collected up to the line in which this many keys have been repeated,
- * which saves time. A file without a warning is always checked completely.
- */
-const DETAILED_KEYS = 1000;
-
 /** The number of columns that the warning names. */
 const MAX_NAMED_COLUMNS = 4;
 
@@ -25,35 +19,38 @@ interface Differences {
   readonly columns: readonly Column[];
   /** The first key with rows that differ in another way than the rows of a history do. */
   readonly suspect: string | undefined;
-  /** A key with a row that leaves a cell empty which another of its rows fills, as the subtotals of SQL's ROLLUP do. */
-  readonly keyWithGap: string | undefined;
+  /** The warning about the first key that seems to have a subtotal among its rows. */
+  readonly subtotal: string | undefined;
   /** The line of the first row with the key and date of an earlier row, as happens when overlapping exports are joined. */
   readonly copyLine: number | undefined;
 }
 
 interface Findings {
-  /** Whether the file has keys with several rows, and all those rows form histories. */
-  readonly isHistory: boolean;
+  /**
+   * How the rows of a key differ: only as the rows of a history do, or in other ways, as in a breakdown by country. It is
+   * undefined if no two rows of a key differ in a column other than the counts.
+   */
+  readonly kind: 'history' | 'breakdown' | undefined;
   readonly warnings: readonly string[];
+  /** The warnings that some rows repeat the counts of other rows. */
+  readonly overcountWarnings: readonly string[];
 }
 
-const NOTHING: Findings = { isHistory: false, warnings: [] };
+const NOTHING: Findings = { kind: undefined, warnings: [], overcountWarnings: [] };
 
 export class SharedKeys {
   readonly #table: Table;
   readonly #chosen: Columns;
   /** Keys that occur in more than one row, as the file writes them. */
   readonly #repeated = new Set<string>();
-  #lastDetailedLine = 0;
 
   constructor(table: Table, chosen: Columns) {
     this.#table = table;
     this.#chosen = chosen;
   }
 
-  /** Records that the row in `line` has the same key as an earlier row. */
-  addRepeat(name: string, line: number): void {
-    if (this.#repeated.size < DETAILED_KEYS) this.#lastDetailedLine = line;
+  /** Records that a row has the same key as an earlier row. */
+  addRepeat(name: string): void {
     this.#repeated.add(name);
   }
 
@@ -71,26 +68,22 @@ export class SharedKeys {
     const differences = others.length === 0 ? undefined : this.#differencesIn(others);
     if (key === undefined || differences === undefined) return NOTHING;
 
-    const { example, columns, suspect, keyWithGap, copyLine } = differences;
+    const { example, columns, suspect, subtotal, copyLine } = differences;
     const candidates = keyCandidatesAmong(columns);
     if (isOneCounter && !isKeyChosen && !namesOnePage(example, key) && candidates.length > 0) {
       throw oneCounterRefusal(example, key, candidates, all);
     }
     if (suspect === undefined) {
-      const overlap = `warning: line ${copyLine} has the same key and date as an earlier row, and both are summed. If the file joins exports that overlap, remove the repeated rows`;
-      return { isHistory: true, warnings: copyLine === undefined ? [] : [overlap] };
+      const overlap = `line ${copyLine} has the same key and date as an earlier row, and both are summed. If the file joins exports that overlap, remove the repeated rows`;
+      return { kind: 'history', warnings: [], overcountWarnings: copyLine === undefined ? [] : [overlap] };
     }
     const labels = columns.slice(0, MAX_NAMED_COLUMNS).map(({ name, index }) => labelOf(name, index));
     const differing = `${labels.length === 1 ? 'column' : 'columns'} ${labels.join(', ')}`;
     const warnings = [
       `warning: rows with the same key, such as ${shown(suspect)}, are summed although they differ in ${differing}. If they count different things, choose other keys with --key-column`,
-      ...(keyWithGap === undefined
-        ? []
-        : [
-            `warning: a row of ${shown(keyWithGap)} has an empty cell where its other rows have a value. If such rows are subtotals, remove them, or the keys count twice`,
-          ]),
     ];
-    return { isHistory: false, warnings };
+    const remedy = 'If such rows are subtotals, remove them, or the keys count twice';
+    return { kind: 'breakdown', warnings, overcountWarnings: subtotal === undefined ? [] : [`${subtotal}. ${remedy}`] };
   }
 
   /**
@@ -106,11 +99,9 @@ export class SharedKeys {
     const differing = new Set<Column>();
     let example: string | undefined;
     let suspect: string | undefined;
-    let keyWithGap: string | undefined;
+    let subtotal: string | undefined;
     let copyLine: number | undefined;
     for (const { cells, line } of this.#table.rows()) {
-      // A file that looks like a history so far may still end with a block of subtotals.
-      if (line > this.#lastDetailedLine && suspect !== undefined) break;
       const name = String(cells[this.#chosen.key] ?? '');
       if (!this.#repeated.has(name)) continue;
       const period = [name, history.periodOf(cells)].join('\n');
@@ -127,12 +118,15 @@ export class SharedKeys {
       const differsOnOneDate = earlierRest !== undefined && earlierRest !== rest;
       if (!differsOnOneDate && history.includes(cells, first)) continue;
       suspect ??= name;
+      // The subtotals of SQL's ROLLUP leave a cell empty which the other rows of the key fill.
       if (columns.some(({ index }) => (cells[index] ?? '') === '' || (first[index] ?? '') === ''))
-        keyWithGap ??= name;
+        subtotal ??= `a row of ${shown(name)} has an empty cell where its other rows have a value`;
+      else if (history.mixesPeriods(cells, first))
+        subtotal ??= `a row of ${shown(name)} has another kind of date than its other rows, or none`;
     }
     return example === undefined
       ? undefined
-      : { example, suspect, keyWithGap, copyLine, columns: others.filter((column) => differing.has(column)) };
+      : { example, suspect, subtotal, copyLine, columns: others.filter((column) => differing.has(column)) };
   }
 
   /** Whether a row counts 1. A list of events has many such rows for one key and date. */

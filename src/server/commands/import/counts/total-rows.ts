@@ -61,16 +61,17 @@ export class TotalRows {
   /**
    * Throws a BadFile if a row of a report is labeled as a total and no other row has a larger count, unless `force` is
    * set. The count does not have to be the exact sum, because a report can omit rows or count a visitor of two pages
-   * once. Otherwise returns warnings about rows that may be totals. If the file is a history,
-   * `historyByKey` has the sum of each key's rows.
+   * once. Otherwise returns warnings about rows that may be totals. If the file is a history or a breakdown,
+   * `byKey` has the sum of each key's rows.
    */
-  check({ isReport, isExport }: Table, force: boolean, historyByKey?: ReadonlyMap<string, number>): string[] {
+  check({ isReport, isExport }: Table, force: boolean, byKey?: ReadonlyMap<string, number>): string[] {
     const total = this.#largestTotal;
     const isLargest = this.#largestOtherCount > 0 && (total?.count ?? 0) >= this.#largestOtherCount;
     if (total !== undefined && isLargest && isReport && !force) throw this.#refusal(total);
 
     const suspects = new Map<CountedRow, string>();
-    if (this.#largestPathCount > 0 && this.#largestNonPath !== undefined) {
+    // A server often counts under both paths and names, so its export has such rows too.
+    if (!isExport && this.#largestPathCount > 0 && this.#largestNonPath !== undefined) {
       if (this.#largestNonPath.count >= this.#largestPathCount) {
         suspects.set(this.#largestNonPath, 'is not a path, and has the largest count');
       }
@@ -79,14 +80,15 @@ export class TotalRows {
     if (labeled !== undefined && !isExport) suspects.set(labeled, 'is labeled like a total');
     const largest = this.#largest;
     if (largest !== undefined && this.#rowsAboveZero > 2 && 2 * largest.count === this.#sum) {
-      // In a history, a grand total has a key of its own, and a subtotal covers one key. Any other match is chance.
-      const ofKey = historyByKey?.get(largest.key) ?? largest.count;
+      // In a history or a breakdown, a grand total has a key of its own, and a subtotal covers one key. Any other match is
+      // chance.
+      const ofKey = byKey?.get(largest.key) ?? largest.count;
       if (ofKey === largest.count || ofKey === this.#sum)
         suspects.set(largest, 'equals the sum of all other rows');
     }
     return [...suspects].map(
       ([{ name, line }, reason]) =>
-        `warning: ${shown(name)} in line ${line} ${reason}. It is imported like any other row: if it is a total, remove it from the file`,
+        `${shown(name)} in line ${line} ${reason}: if it is a total, remove it from the file`,
     );
   }
 
@@ -112,25 +114,51 @@ export class TotalRows {
  */
 export class Subtotals {
   /** For each key that has labeled rows, the first of them and the sum of their counts. */
-  readonly #byKey = new Map<string, { readonly first: CountedRow; readonly sum: number }>();
+  readonly #labeled = new Map<string, { readonly first: CountedRow; readonly sum: number }>();
+  /** For each key that has several rows, their largest count. Rows with a count of 0 are left out. */
+  readonly #largest = new Map<string, number>();
+  #keyWithThreeRows: string | undefined;
 
-  /** `keyColumn` is the index of the row's key in `cells`. */
-  add(row: CountedRow, cells: readonly Cell[], keyColumn: number): void {
+  /** `keyColumn` is the index of the row's key in `cells`, and `earlier` is the sum of the key's earlier rows. */
+  add(row: CountedRow, cells: readonly Cell[], keyColumn: number, earlier = 0): void {
+    if (earlier > 0 && row.count > 0) {
+      const largest = this.#largest.get(row.key);
+      if (largest !== undefined) this.#keyWithThreeRows ??= row.name;
+      this.#largest.set(row.key, Math.max(largest ?? earlier, row.count));
+    }
     if (!cells.some((cell, index) => index !== keyColumn && LABEL_CELL.test(String(cell)))) return;
-    const { first = row, sum = 0 } = this.#byKey.get(row.key) ?? {};
-    this.#byKey.set(row.key, { first, sum: sum + row.count });
+    const { first = row, sum = 0 } = this.#labeled.get(row.key) ?? {};
+    this.#labeled.set(row.key, { first, sum: sum + row.count });
   }
 
-  /** Throws a BadFile if a key has rows both with and without a label, and the labeled rows are at least half of its sum. */
-  check(counts: ReadonlyMap<string, number>): void {
-    for (const [key, { first, sum }] of this.#byKey) {
+  /**
+   * Looks for a key that has rows both with and without a label, and whose labeled rows are at least half of its sum. If
+   * there is one, throws a BadFile if `refuses` is true, and otherwise returns a warning.
+   */
+  checkLabels(counts: ReadonlyMap<string, number>, refuses: boolean): string[] {
+    for (const [key, { first, sum }] of this.#labeled) {
       const unlabeled = (counts.get(key) ?? sum) - sum;
       if (unlabeled === 0 || sum < unlabeled) continue;
+      const found = `is labeled as a total of that key's other rows, so the key would count twice: remove all such rows`;
+      if (!refuses) return [`the row of ${shown(first.name)} in line ${first.line} ${found}`];
       throw new BadFile(
-        `this row of ${shown(first.name)} is labeled as a total of that key's other rows, so the key would count twice: remove all such rows. If they are not totals, add --force`,
+        `this row of ${shown(first.name)} ${found}. If they are not totals, add --force`,
         first.line,
       );
     }
+    return [];
+  }
+
+  /**
+   * Returns a warning if every key with several rows has one row that equals the sum of its other rows. This finds
+   * subtotals with any label, such as `/tea,All countries,150`. A single key can match by chance, and so can pairs of rows.
+   */
+  warningsOnSums(counts: ReadonlyMap<string, number>): string[] {
+    if (this.#largest.size < 2 || this.#keyWithThreeRows === undefined) return [];
+    for (const [key, largest] of this.#largest) if (2 * largest !== counts.get(key)) return [];
+    return [
+      `each key with several rows, such as ${shown(this.#keyWithThreeRows)}, has a row that equals the sum of its other rows. If such rows are subtotals, remove them, or the keys count twice`,
+    ];
   }
 }
 

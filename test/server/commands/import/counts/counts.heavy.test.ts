@@ -230,7 +230,15 @@ test.each([
   },
 );
 
-const remarksOn = (file: string, options?: ReadOptions): string => countsOf(file, options).remarks.join('\n');
+/** Returns all remarks and warnings about a file. */
+function remarksOn(file: string, options?: ReadOptions): string {
+  const { remarks, overcountWarnings } = countsOf(file, options);
+  return [...remarks, ...overcountWarnings].join('\n');
+}
+
+/** Returns the warnings that `--yes` alone does not accept. */
+const overcountsIn = (file: string, options?: ReadOptions): string =>
+  countsOf(file, options).overcountWarnings.join('\n');
 
 describe('a row that may hold the total of other rows', () => {
   test.each([
@@ -246,7 +254,7 @@ describe('a row that may hold the total of other rows', () => {
       expect(refusal).toMatch(/labeled as a total.* --force/);
       const named = [...refusal.matchAll(/(?:^"|line )(\d+):/g)].map(([, line]) => Number(line));
       expect([...new Set(named)]).toEqual(lines);
-      expect(remarksOn(file, { force: true })).toContain('if it is a total, remove it');
+      expect(overcountsIn(file, { force: true })).toContain('if it is a total, remove it');
     },
   );
 
@@ -259,12 +267,13 @@ describe('a row that may hold the total of other rows', () => {
     ['{"tea": 10,\n"fog": 5,\n"total": 12}', '"total" in line 3 is labeled like a total'],
     ['key,value\nhits,1542\nhits/a,1207\nhits/b,335\n', '"hits" in line 2 equals the sum'],
     ['/a,5\n/a,5\n/a Total,10\n/b,3\n/b Total,3\n', '"/a Total" in line 3 is labeled like a total'],
+    ['/a,5\n/b,6\nKaikki,8\n', '"Kaikki" in line 3 is not a path'],
     ['/a,10\n/b,6\nSumma,16\nMedel,8\n', '"Summa" in line 3 is not a path'],
   ])('is suspected in %j, which gets the warning %j', (file, warning) => {
-    expect(remarksOn(file)).toContain(`warning: ${warning}`);
+    expect(overcountsIn(file)).toContain(warning);
   });
 
-  test.each(['tea,10\nink,19\nfog,28\n', 'a,7\nb,7\n', 'key,value\ntotal,9\nerrors,2\n'])(
+  test.each(['tea,10\nink,19\nfog,28\n', 'a,7\nb,7\n', 'key,value\ntotal,9\nerrors,2\n', 'key,value\nlikes,9\n/a,2\n'])(
     'is not suspected in %j, which gets no warning',
     (file) => expect(remarksOn(file)).toBe(''),
   );
@@ -310,7 +319,7 @@ describe('rows with the same key', () => {
   /** Returns the warnings about a file in which the key `tea` has one row for each of `rows`, under `header`. */
   function remarksOnRows(header: string, rows: readonly string[]): string {
     const file = [`path,views,${header}`, ...rows.map((row) => `tea,5,${row}`)].join('\n');
-    return countsOf(file, { keyColumn: 'path', countColumn: 'views' }).remarks.join();
+    return remarksOn(file, { keyColumn: 'path', countColumn: 'views' });
   }
 
   test.each([
@@ -370,7 +379,7 @@ describe('rows with the same key', () => {
 
   test('get a warning if a history has two rows for one key and date, unless the second is a single event', () => {
     const history = 'date,post,likes\n2026-03-01,tea,4\n2026-03-02,tea,7\n';
-    expect(remarksOn(`${history}2026-03-02,tea,9\n`)).toContain('line 4 has the same key and date');
+    expect(overcountsIn(`${history}2026-03-02,tea,9\n`)).toContain('line 4 has the same key and date');
     expect(remarksOn(`${history}2026-03-02,tea,1\n`)).toBe('');
   });
 
@@ -508,10 +517,10 @@ test.each<[file: string, options: ReadOptions, remark: string]>([
   ['/a,5\n(not set),3\n', { paths: true }, 'neither a path nor a URL'],
   ['tea,5\n', { prefix: 'likes' }, 'in "likestea": end --prefix with a slash'],
   ['path_id,count\n31,5\n', {}, 'If they are ids'],
-  ['/a,5\n/b,6\nKaikki,8\n', {}, 'if it is a total, remove it'],
   ['path,bot\n/a,1\n', { countRows: true }, 'bots or events'],
 ])('reads %j with the options %j, and adds a remark that contains %j', (file, options, remark) => {
   expect(countsOf(file, options).remarks).toContainEqual(expect.stringContaining(remark));
+  expect(overcountsIn(file, options)).toBe('');
 });
 
 test('decodes a file with --encoding, unless the file has a byte order mark', () => {
@@ -606,9 +615,38 @@ describe('subtotal rows that have the same key as the rows that they sum', () =>
     },
   );
 
-  test('get a warning about subtotals if the cell that distinguishes the other rows is empty', () => {
-    expect(countsOf(report('')).remarks.join()).toContain('If such rows are subtotals');
-    expect(countsOf(report('2026-12')).remarks.join()).not.toContain('subtotals');
+  test('get a warning that a count may be too large if they are labeled in JSON, or are imported with --force', () => {
+    const json = JSON.stringify([
+      { path: '/tea', country: 'DE', views: 5 },
+      { path: '/tea', country: 'Total', views: 5 },
+    ]);
+    expect(overcountsIn(json)).toContain('is labeled as a total');
+    expect(overcountsIn(report('Total'), { force: true })).toContain('in line 4 is labeled as a total');
+  });
+
+  test.each(['', 'All', '2026', '2026-00'])(
+    'get a warning that a count may be too large if they have %j in place of a month',
+    (label) => expect(overcountsIn(report(label))).toContain('If such rows are subtotals'),
+  );
+
+  test('get that warning with any label, if every key with several rows has a subtotal', () => {
+    const file = 'page,country,views\n/tea,DE,9\n/tea,FR,5\n/tea,World,14\n/fog,DE,4\n/fog,World,4\n';
+    expect(overcountsIn(file)).toContain('has a row that equals the sum of its other rows');
+  });
+
+  test('get that warning if they follow a breakdown of 1,200 keys', () => {
+    const rows = Array.from({ length: 1200 }, (_, n) => `p${n},DE,5\np${n},FR,6\n`);
+    expect(overcountsIn(`page,country,views\n${rows.join('')}p1199,,11\n`)).toContain('an empty cell');
+  });
+
+  test.each([
+    ['different counts', '/tea,DE,9\n/tea,FR,5\n/fog,DE,7'],
+    ['pairs of equal counts', '/tea,DE,1\n/tea,FR,1\n/fog,DE,1\n/fog,FR,1'],
+    ['one key whose counts happen to add up', '/tea,DE,3\n/tea,FR,2\n/tea,US,1\n/fog,DE,9\n/fog,FR,5'],
+    ['one such key, and no other key with several rows', '/tea,DE,3\n/tea,FR,2\n/tea,US,1\n/fog,DE,9'],
+    ['a row that happens to equal the sum of all others', '/tea,DE,100\n/tea,FR,50\n/fog,DE,50'],
+  ])('are not suspected in a breakdown by country that has %s', (_, rows) => {
+    expect(overcountsIn(`page,country,views\n${rows}\n`)).toBe('');
   });
 
   test('are not confused with ordinary rows whose title is or begins with a word such as "Sum" or "Total"', () => {

@@ -1,0 +1,72 @@
+/**
+ * Obtains the confirmation that an import needs before it writes, because an import cannot be undone.
+ *
+ * The confirmation is a typed "y", or `--yes`. Nobody reads the preview of a script, so `--yes` alone does not accept a
+ * warning that a count may be too large.
+ */
+import { openSync } from 'node:fs';
+import { stdin, stdout } from 'node:process';
+import { createInterface } from 'node:readline';
+import { ReadStream } from 'node:tty';
+import { STDIN } from './counts/text.ts';
+
+interface ConfirmationOptions {
+  readonly yes: boolean;
+  readonly force: boolean;
+  readonly update: boolean;
+}
+
+/**
+ * Resolves if the import of the file at `path` is confirmed. Otherwise rejects with an Error that says how to confirm it.
+ * `mayOvercount` says whether the preview has a warning that a count may be too large.
+ */
+export async function confirm(
+  path: string,
+  mayOvercount: boolean,
+  { yes, force, update }: ConfirmationOptions,
+): Promise<void> {
+  // The first import from a source has been confirmed, and a chance warning must not stop its nightly updates.
+  const needsForce = mayOvercount && !force && !update;
+  if (yes && !needsForce) return;
+
+  const keyboard = yes ? undefined : keyboardOf(path);
+  if (keyboard !== undefined) {
+    if (await isAnsweredYes(keyboard)) return;
+    throw new Error('nothing was imported');
+  }
+  if (needsForce) {
+    throw new Error(
+      `a count may be too large: correct the file as the warnings say. If its counts are right, add ${yes ? '' : '--yes '}--force. Nothing was imported`,
+    );
+  }
+  throw new Error(
+    'import cannot ask for confirmation without a terminal: check the preview, and add --yes. Nothing was imported',
+  );
+}
+
+/**
+ * Returns the terminal from which to read the user's confirmation, or undefined if stdout or stdin is not a terminal.
+ * If the file comes from stdin, `/dev/tty` takes the place of stdin, and the result is undefined if `/dev/tty` cannot
+ * be opened.
+ */
+function keyboardOf(path: string): ReadStream | undefined {
+  if (!stdout.isTTY) return undefined;
+  if (path !== STDIN) return stdin.isTTY ? stdin : undefined;
+  try {
+    return new ReadStream(openSync('/dev/tty', 'r'));
+  } catch {
+    return undefined;
+  }
+}
+
+async function isAnsweredYes(keyboard: ReadStream): Promise<boolean> {
+  stdout.write('This cannot be undone. Import? [y/N] ');
+  try {
+    for await (const answer of createInterface({ input: keyboard })) return /^y(?:es)?$/i.test(answer.trim());
+    // The user pressed Ctrl-D, which leaves the cursor on the line of the question.
+    stdout.write('\n');
+    return false;
+  } finally {
+    keyboard.destroy();
+  }
+}
