@@ -120,7 +120,7 @@ export const countView = route('GET /views/{key}.svg', {
       isOptional: true,
       example: 'visitor-1',
       description:
-'An id for a visitor. Further views with the same id are not counted. An id that is not UTF-8, or has U+FFFD, is ignored.',
+        'An id for a visitor. Further views with the same id are not counted. An id that is not UTF-8, or has U+FFFD, is ignored.',
       // An <img> cannot show an error message, so accept any value, and do not refuse misspellings of the name.
       errors: [],
       spellings: /^once$/,

@@ -42,7 +42,12 @@ export function queryFrom(search: string, declared: Parameters = {}, isStrict = 
     const texts: string[] = [];
     for (const [word, text] of given) {
       if (word === name || spellings?.test(word)) texts.push(text);
-      else if (!isStrict && !spellings && !Object.hasOwn(declared, word) && isTypoOf(name, word.toLowerCase())) {
+      else if (
+        !isStrict &&
+        !spellings &&
+        !Object.hasOwn(declared, word) &&
+        isTypoOf(name, word.toLowerCase())
+      ) {
         throw new ApiError(code, `the query has the unknown parameter '${word}'; did you mean ${name}?`);
       }
     }
@@ -76,7 +81,8 @@ function isTypoOf(name: string, word: string): boolean {
 export const isGarbled = (text: string): boolean => text.includes('\ufffd');
 
 /** What an error says after the name of a value that is garbled. */
-export const GARBLED = 'is not UTF-8, or has the replacement character U+FFFD: send the original text in UTF-8';
+export const GARBLED =
+  'is not UTF-8, or has the replacement character U+FFFD: send the original text in UTF-8';
 
 /** Returns the first non-empty string in a list, or undefined if there is none. */
 export const firstText = (texts: unknown): string | undefined =>

@@ -174,7 +174,10 @@ export function route<Query extends Parameters = Parameters, Body = undefined>(
     path,
     async answer(context, { request, beginStream, segment, search, grantNow }) {
       const key = hasKey ? keyFrom(segment) : '';
-      const params = search === '' ? (withoutQuery ??= queryFrom('', query)) : queryFrom(search, query, rest.hasStrictQuery);
+      const params =
+        search === ''
+          ? (withoutQuery ??= queryFrom('', query))
+          : queryFrom(search, query, rest.hasStrictQuery);
       const { transfers } = context;
       const bytes = body && (await readBody(request, transfers, body.canBeForm, body.maxBytes?.(context)));
       if (bytes !== undefined && !transfers.admitWrite(bytes.length)) throw OVERLOADED;

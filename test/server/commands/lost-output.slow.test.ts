@@ -30,7 +30,9 @@ const urlOf = (server: ServerProcess): string[] => ['--url', `http://${addressOf
 /** Starts a server, and imports `CSV` into it. */
 async function filledServer(args: readonly string[] = []): Promise<ServerProcess> {
   const server = await startServer(args.length > 0 ? { isBare: true, args: ['--port', '0', ...args] } : {});
-  expect(await run(SERVER, ['import', '--from', csvFile, '--yes', ...urlOf(server)])).toMatchObject({ status: 0 });
+  expect(await run(SERVER, ['import', '--from', csvFile, '--yes', ...urlOf(server)])).toMatchObject({
+    status: 0,
+  });
   return server;
 }
 

@@ -57,7 +57,8 @@ describe('two names that differ only in a letter beyond ASCII', () => {
     ['once in a query', (key: string, name: string) => server.post(`/counter/incr/${key}?once=${name}`)],
     [
       'once in a form',
-      (key: string, name: string) => sendBody(`/counter/incr/${key}`, 'x-www-form-urlencoded', `once=${name}`),
+      (key: string, name: string) =>
+        sendBody(`/counter/incr/${key}`, 'x-www-form-urlencoded', `once=${name}`),
     ],
     [
       'idempotency keys in a query',
@@ -81,7 +82,12 @@ describe('two names that differ only in a letter beyond ASCII', () => {
   test.each([
     ['a form with a raw Latin-1 byte', '/counter/incr/raw', 'x-www-form-urlencoded', 'once=Müller'],
     ['JSON in Latin-1', '/counter/incr/raw', 'json', '{"once":"Müller"}'],
-    ['JSON after the caller has decoded them wrongly', '/counter/incr/raw', 'json', '{"once":"M\\ufffdller"}'],
+    [
+      'JSON after the caller has decoded them wrongly',
+      '/counter/incr/raw',
+      'json',
+      '{"once":"M\\ufffdller"}',
+    ],
     ['a batch', '/counters/incr', 'json', '{"increments":[{"key":"raw","once":"M\\ufffdller"}]}'],
   ])('are refused as once in %s', async (_, path, type, text) => {
     const { status, body } = await sendBody(path, type, Buffer.from(text, 'latin1'));
@@ -118,14 +124,19 @@ describe('a request for a /views/ badge', () => {
     expect(await value(`views/${name}`)).toBe(1);
   });
 
-  test.each(['amount=5', 'qty=5', 'once=', `once=${'x'.repeat(300)}`, 'onec=a', 'once=a&once=b', 'idempotency_key='])(
-    'with the unusable query ?%s still succeeds, and adds 1',
-    async (query) => {
-      const before = await value('views/odd');
-      expect((await server.get(`/views/views%2Fodd.svg?${query}`)).status).toBe(200);
-      expect(await value('views/odd')).toBe(before + 1);
-    },
-  );
+  test.each([
+    'amount=5',
+    'qty=5',
+    'once=',
+    `once=${'x'.repeat(300)}`,
+    'onec=a',
+    'once=a&once=b',
+    'idempotency_key=',
+  ])('with the unusable query ?%s still succeeds, and adds 1', async (query) => {
+    const before = await value('views/odd');
+    expect((await server.get(`/views/views%2Fodd.svg?${query}`)).status).toBe(200);
+    expect(await value('views/odd')).toBe(before + 1);
+  });
 });
 
 describe('an idempotency key', () => {

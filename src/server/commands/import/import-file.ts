@@ -62,7 +62,10 @@ export const fileFlags = {
     String,
   ),
   sumTotals: toggle('--sum-totals', 'add up the inner numbers of JSON such as {"tea": {"a": 1, "b": 2}}'),
-  force: toggle('--force', 'import a row labeled as a total, or totals that the server already has; with --yes, accept warnings that a count may be too large'),
+  force: toggle(
+    '--force',
+    'import a row labeled as a total, or totals that the server already has; with --yes, accept warnings that a count may be too large',
+  ),
 };
 
 type FileOptions = ValuesOf<typeof fileFlags>;

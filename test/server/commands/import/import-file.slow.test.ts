@@ -214,7 +214,12 @@ describe('a refused import', () => {
         { '/a': 200, '/b': 100, '/c': 21 },
       ],
     },
-    { counted: { '/a': 9, '/b': 8 }, file: '/a,9\n/b,8\n/c,1\n', force: true, results: [{ '/a': 18, '/b': 16, '/c': 1 }] },
+    {
+      counted: { '/a': 9, '/b': 8 },
+      file: '/a,9\n/b,8\n/c,1\n',
+      force: true,
+      results: [{ '/a': 18, '/b': 16, '/c': 1 }],
+    },
   ];
 
   test.each(cases)(

@@ -5,7 +5,16 @@
 import { isCountName, isIdName, isKeyName, isLabelName, onlyMentionsKey } from './column-names.ts';
 import { looksLikeNumber } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
-import { asArgument, BadFile, type Cell, firstRows, MAX_COLUMNS, shown, someOf, type Table } from './table.ts';
+import {
+  asArgument,
+  BadFile,
+  type Cell,
+  firstRows,
+  MAX_COLUMNS,
+  shown,
+  someOf,
+  type Table,
+} from './table.ts';
 
 /** The flags that choose columns. A column is given by its name or by its number, where the first column is 1. */
 export interface ColumnOptions {

@@ -99,16 +99,24 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     totalRows.add(row);
     subtotals.add(row, cells, columns.key, earlier);
   }
-  const labeled = columns.count === undefined ? [] : subtotals.checkLabels(byKey, table.isReport && !options.force);
-  const { kind, warnings, overcountWarnings: ofSharedKeys } = sharedKeys.check({
+  const labeled =
+    columns.count === undefined ? [] : subtotals.checkLabels(byKey, table.isReport && !options.force);
+  const {
+    kind,
+    warnings,
+    overcountWarnings: ofSharedKeys,
+  } = sharedKeys.check({
     isOneCounter: byKey.size === 1,
     isKeyChosen: options.keyColumn !== undefined,
   });
   const remarks = [...warningsOnLists(table, columns, options), ...warnings, ...keyRemarks.lines()];
   const overcountWarnings = [...labeled, ...ofSharedKeys];
   if (columns.count !== undefined) {
-    if (overcountWarnings.length === 0 && kind !== 'history') overcountWarnings.push(...subtotals.warningsOnSums(byKey));
-    overcountWarnings.push(...totalRows.check(table, options.force ?? false, kind === undefined ? undefined : byKey));
+    if (overcountWarnings.length === 0 && kind !== 'history')
+      overcountWarnings.push(...subtotals.warningsOnSums(byKey));
+    overcountWarnings.push(
+      ...totalRows.check(table, options.force ?? false, kind === undefined ? undefined : byKey),
+    );
   } else if (table.names.length > 1) {
     remarks.push('warning: every row counts as one visit, including any rows of bots or events');
   }

@@ -403,7 +403,9 @@ function rowsTable(members: readonly Member[], hasKeys: boolean, options: Column
   };
   return {
     ...tableOf([...leading, ...indexes.keys()], members, cellsOf),
-    nestedColumns: new Set([...indexes].flatMap(([path, index]) => ((depths.get(path) ?? 0) > 1 ? [index] : []))),
+    nestedColumns: new Set(
+      [...indexes].flatMap(([path, index]) => ((depths.get(path) ?? 0) > 1 ? [index] : [])),
+    ),
     isWide,
   };
 }

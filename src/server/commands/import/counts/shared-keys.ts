@@ -63,8 +63,7 @@ export class SharedKeys {
     if (this.#repeated.size === 0) return NOTHING;
     const all = columnsOf(this.#table);
     const key = all[this.#chosen.key];
-    const chosen = all.filter((each) => each === key || each.index === this.#chosen.count);
-    const others = all.filter((each) => isUsed(each) && !chosen.includes(each));
+    const others = all.filter((each) => isUsed(each) && each !== key && each.index !== this.#chosen.count);
     const differences = others.length === 0 ? undefined : this.#differencesIn(others);
     if (key === undefined || differences === undefined) return NOTHING;
 
@@ -83,7 +82,11 @@ export class SharedKeys {
       `warning: rows with the same key, such as ${shown(suspect)}, are summed although they differ in ${differing}. If they count different things, choose other keys with --key-column`,
     ];
     const remedy = 'If such rows are subtotals, remove them, or the keys count twice';
-    return { kind: 'breakdown', warnings, overcountWarnings: subtotal === undefined ? [] : [`${subtotal}. ${remedy}`] };
+    return {
+      kind: 'breakdown',
+      warnings,
+      overcountWarnings: subtotal === undefined ? [] : [`${subtotal}. ${remedy}`],
+    };
   }
 
   /**

@@ -273,10 +273,12 @@ describe('a row that may hold the total of other rows', () => {
     expect(overcountsIn(file)).toContain(warning);
   });
 
-  test.each(['tea,10\nink,19\nfog,28\n', 'a,7\nb,7\n', 'key,value\ntotal,9\nerrors,2\n', 'key,value\nlikes,9\n/a,2\n'])(
-    'is not suspected in %j, which gets no warning',
-    (file) => expect(remarksOn(file)).toBe(''),
-  );
+  test.each([
+    'tea,10\nink,19\nfog,28\n',
+    'a,7\nb,7\n',
+    'key,value\ntotal,9\nerrors,2\n',
+    'key,value\nlikes,9\n/a,2\n',
+  ])('is not suspected in %j, which gets no warning', (file) => expect(remarksOn(file)).toBe(''));
 });
 
 describe('rows with the same key', () => {
