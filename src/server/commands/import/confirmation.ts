@@ -40,7 +40,7 @@ export async function confirm(
     );
   }
   throw new Error(
-    'import cannot ask for confirmation without a terminal: check the preview, and add --yes. Nothing was imported',
+    'import cannot ask for confirmation, because its input or output is not a terminal: check the preview, and add --yes. Nothing was imported',
   );
 }
 

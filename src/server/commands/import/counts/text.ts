@@ -46,7 +46,7 @@ async function upToLimit(stream: Readable): Promise<Buffer | undefined> {
 
 /**
  * Decodes a file. `named` is the value of `--encoding`, which applies unless the file has a byte order mark. Throws a
- * BadFile if the file is not valid text in its encoding, or is a backup.
+ * BadFile if the file is not valid text in its encoding, or is a Markdown code block or a backup.
  */
 export function textOf(bytes: Buffer, named: string | undefined): string {
   let text: string;
@@ -56,6 +56,7 @@ export function textOf(bytes: Buffer, named: string | undefined): string {
     throw error instanceof DecodeError ? invalidText(bytes, encodingOf(bytes, named)) : error;
   }
   if (text.includes('\0')) throw new BadFile(BINARY);
+  if (text.startsWith('```')) throw new BadFile('it is a Markdown code block: remove the lines with ```');
   if (/^(?:[\da-f]{8} ){3}\{"segment"/.test(text))
     throw new BadFile('it is a backup of a server: use g-counter-server restore instead of import');
   return text;

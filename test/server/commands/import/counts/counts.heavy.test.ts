@@ -204,7 +204,7 @@ test.each<[file: string | Buffer, refusal: RegExp, options?: ReadOptions]>([
   ['SQLite format 3\0\x10', /^-: it is a binary file/],
   [Buffer.from('PK\x03\x04\x14\x00\xff', 'latin1'), /^-: it is a binary file, such as a workbook/],
   [`${PLAIN}\x1a`, /^4: the row has only one cell/],
-  [`\`\`\`csv\n${PLAIN}\`\`\`\n`, /^5: the row has only one cell/],
+  [`\`\`\`csv\n${PLAIN}\`\`\`\n`, /it is a Markdown code block/],
   ['\n\n', /the file has no rows/],
 ])('refuses the file %j with a message that matches %s', (file, refusal, options) => {
   expect(read(file, options)).toMatch(refusal);
@@ -278,7 +278,7 @@ describe('a row that may hold the total of other rows', () => {
     'a,7\nb,7\n',
     'key,value\ntotal,9\nerrors,2\n',
     'key,value\nlikes,9\n/a,2\n',
-  ])('is not suspected in %j, which gets no warning', (file) => expect(remarksOn(file)).toBe(''));
+  ])('is not suspected in %j, which gets no warning', (file) => expect(overcountsIn(file)).toBe(''));
 });
 
 describe('rows with the same key', () => {
