@@ -85,7 +85,7 @@ test.each(['export.json', 'export.csv'])(
   'import adds all values in the %s of 0.2.0 to an empty server',
   async (file) => {
     const server = await serve(['--data-dir', temporaryDirectory()]);
-    const args = ['--from', join(FIXTURES, 'disk-0.2.0-stopped', file), '--url', urlOf(server)];
+    const args = ['--from', join(FIXTURES, 'disk-0.2.0-stopped', file), '--url', urlOf(server), '--yes'];
     expect(await run(SERVER, ['import', ...args], WITH_TOKEN)).toMatchObject({ status: 0 });
     const values = expectedCounters('disk-0.2.0-stopped').map(({ key, value }) => ({ key, value }));
     expect(await countersOf(server)).toMatchObject(values);
