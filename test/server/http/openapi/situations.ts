@@ -171,7 +171,11 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
   internal: () => ({
     store: usualStore({}, { read: () => Promise.reject(new TypeError('a mistake')) }),
   }),
-  invalid_amount: () => usual(withQuery('amount=0')),
+  invalid_amount: () =>
+    usual((request) => {
+      const isBatch = request.path.startsWith('/counters/');
+      return withBody(isBatch ? '{"increments":[{"key":"k","amount":0}]}' : '{"amount":0}')(request);
+    }),
   invalid_body: () =>
     usual((request) => (request.method === 'GET' ? withQuery('once=') : withBody('[]'))(request)),
   invalid_count: () => usual(withBody('{"count":-1}')),
