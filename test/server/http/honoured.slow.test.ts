@@ -97,7 +97,7 @@ describe('two names that differ only in a letter beyond ASCII', () => {
 
   test('each count once as Latin-1 in the header X-Idempotency-Key', async () => {
     for (const name of [...NAMES, ...NAMES])
-      await server.post('/counter/incr/header', undefined, { 'x-idempotency-key': name });
+      await server.post('/counter/incr/header', undefined, { 'x-idempotency-key': `header ${name}` });
     expect(await value('header')).toBe(2);
   });
 

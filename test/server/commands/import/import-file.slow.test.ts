@@ -104,7 +104,7 @@ describe('if a counter has 2 increments and a lower bound', () => {
     'of %d, an import of %d predicts the value %d, and stores the whole count',
     async (bound, count, value) => {
       const server = await serverWith(bound);
-      const { stdout } = await importing(server, `default,${count}\n`, '--source', 'old');
+      const { stdout } = await importing(server, `default,${count}\n`, '--source', 'old', '--force');
       expect(stdout).toContain(`"default": ${bound} -> ${value}\n`);
       expect(stdout).toContain(`added ${value - bound} to 1 counter`);
       expect(stdout).toContain('warning: a lower bound');
@@ -300,7 +300,8 @@ test.skipIf(!hasReleases)(
             '--source',
             source,
           ];
-          if (update) args.push('--update');
+          // Honest counts can look like totals by chance, which only an update accepts without --force.
+          args.push('--yes', update ? '--update' : '--force');
           if (countRows) args.push('--count-rows');
           expect(await run(launcher, ['import', ...args])).toMatchObject({ status: 0 });
         }
@@ -414,7 +415,9 @@ async function roundTrips(start: () => Promise<ServerProcess>): Promise<unknown[
   const first = await start();
   const file = JSON.stringify(Object.entries(ANY));
   for (const added of [/added [1-9]/, /added 0/]) {
-    expect((await importing(first, file, '--key-column', '1', '--count-column', '2')).stdout).toMatch(added);
+    expect(
+      (await importing(first, file, '--key-column', '1', '--count-column', '2', '--force')).stdout,
+    ).toMatch(added);
   }
   for (const format of ['csv', 'json']) {
     const next = await start();
@@ -454,7 +457,7 @@ describe('counters with unusual and random keys', () => {
   test('count once in a cluster if the same file is imported into all three servers at the same time', async () => {
     const servers = await trio();
     const file = JSON.stringify(ANY);
-    const exits = await Promise.all(servers.map((server) => importing(server, file)));
+    const exits = await Promise.all(servers.map((server) => importing(server, file, '--force')));
     expect(exits.map(({ status }) => status)).toEqual([0, 0, 0]);
     await servers[1].increment('incr/x', 100);
     const expected = { ...ANY, 'incr/x': 103 };
