@@ -50,7 +50,7 @@ describe('an increment', () => {
 
     test.each([
       ['amount=5', {}, undefined],
-      ['x=1&%61mount=5', json, '{}'],
+      ['_x=1&%61mount=5', json, '{}'],
       ['amount=5', json, '{"amount":5}'],
       ['amount=5', form, ''],
       ['amount=5', form, 'amount=5'],

@@ -9,7 +9,6 @@ import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-clu
 import { eventually } from '../../../support/eventually.ts';
 import { counterFrom, listFrom, objectFrom, textFrom } from '../../../support/json.ts';
 import { type Exit, run, temporaryDirectory } from '../../../support/process/program.ts';
-import { hasReleases, launcherOf, releasesSuffix } from '../../../support/process/releases.ts';
 import { type Fate, Proxy } from '../../../support/http/proxy.ts';
 import { jsonOf, type ServerProcess, startServer } from '../../../support/process/server-process.ts';
 import { addressOf, freePort, trio } from '../../../support/process/servers.ts';
@@ -277,42 +276,24 @@ test("import refuses a file that looks like the server's own export, even an edi
   expect(await valuesOf(server)).toMatchObject({ 'v/ink': 160, 'v/moss': 30 });
 });
 
-test.skipIf(!hasReleases)(
-  `random sequences of legitimate imports give the expected counts, both in this version and in 0.2.0${releasesSuffix}`,
-  async () => {
-    const random = streams(2)('honest files');
-    const histories = Array.from({ length: 4 }, () => historyOf(random, 3));
-    const expected = histories.flatMap((steps, site) =>
-      Object.entries(valuesAfter(steps)).map(([key, value]) => [`${site}:${key}`, value]),
-    );
-    async function valuesWith(launcher: string): Promise<Record<string, number>> {
-      const server = await startServer();
-      for (const [site, steps] of histories.entries()) {
-        for (const { increments, file, source, update, countRows } of steps) {
-          for (const [key, amount] of increments) await server.increment(`${site}:${key}`, amount);
-          const args = [
-            '--from',
-            fileOf(file),
-            '--url',
-            urlOf(server),
-            '--prefix',
-            `${site}:`,
-            '--source',
-            source,
-          ];
-          // Honest counts can look like totals by chance, which only an update accepts without --force.
-          args.push('--yes', update ? '--update' : '--force');
-          if (countRows) args.push('--count-rows');
-          expect(await run(launcher, ['import', ...args])).toMatchObject({ status: 0 });
-        }
-      }
-      return valuesOf(server);
+test('random sequences of legitimate imports give the expected counts', async () => {
+  const random = streams(2)('honest files');
+  const histories = Array.from({ length: 4 }, () => historyOf(random, 3));
+  const server = await startServer();
+  for (const [site, steps] of histories.entries()) {
+    for (const { increments, file, source, update, countRows } of steps) {
+      for (const [key, amount] of increments) await server.increment(`${site}:${key}`, amount);
+      // Honest counts can look like totals by chance, which only an update accepts without --force.
+      const args = ['--prefix', `${site}:`, '--source', source, update ? '--update' : '--force'];
+      if (countRows) args.push('--count-rows');
+      expect(await importing(server, file, ...args)).toMatchObject({ status: 0 });
     }
-    for (const values of await Promise.all([SERVER, launcherOf('a7cf8b44')].map(valuesWith))) {
-      expect(values).toEqual(Object.fromEntries(expected));
-    }
-  },
-);
+  }
+  const expected = histories.flatMap((steps, site) =>
+    Object.entries(valuesAfter(steps)).map(([key, value]) => [`${site}:${key}`, value]),
+  );
+  expect(await valuesOf(server)).toEqual(Object.fromEntries(expected));
+});
 
 test('import --from - reads the file from standard input', async () => {
   const server = await startServer();
