@@ -104,6 +104,18 @@ test('the upgrade copies more totals than it reads at once', async () => {
   expect((await client.run(store.health())).counters).toBe(20_001);
 });
 
+test('a running server that finds uncopied totals in the old layout copies them once, and then counts again', async () => {
+  const site = new EtcdSite();
+  const server = await site.open();
+  site.put({ 'c/a\0node-1': '10', 'seq/node-1': 'claim:1' });
+  // A server only reads the keys of the old layout after something unexpected, such as a lost request.
+  let losses = 1;
+  server.fate = () => (losses-- > 0 ? 'no request' : 'whole');
+  await site.pass(5000);
+  expect(await server.client.add('a')).toBe(11);
+  expect(server.said.filter((line) => line.startsWith('upgrade complete'))).toHaveLength(1);
+});
+
 test('a repeated upgrade does not replace the record of a newer request with the same idempotency key', async () => {
   const site = new EtcdSite();
   const { client } = await site.open();
