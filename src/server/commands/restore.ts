@@ -5,8 +5,9 @@
  * temporary file is inside the target directory, because that directory may be a mount point, a symbolic link, or the
  * only place that the user can write to.
  */
+import { existsSync } from 'node:fs';
 import { chown, readdir, rm, rmdir, stat } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { stdin, stdout } from 'node:process';
 import { asError } from '../../common/runtime/error.ts';
 import { uniqueIntegers } from '../../common/runtime/random.ts';
@@ -37,7 +38,8 @@ const INCOMPLETE = 'restoring.tmp';
 
 /**
  * Restores the backup on stdin into the directory in `args`. Rejects with a UsageError for bad arguments, and with an
- * Error if the backup is invalid or cannot be written. A failed restore deletes its temporary file.
+ * Error if the backup is invalid or cannot be written. A failed restore deletes its temporary file, and the directories
+ * that it has created.
  */
 export async function restore(args: readonly string[]): Promise<void> {
   const [directory, ...others] = args;
@@ -52,13 +54,14 @@ export async function restore(args: readonly string[]): Promise<void> {
     throw new UsageError('restore reads the backup from stdin: g-counter-server restore DIR < FILE');
   dataDirWarning(directory, 'restore');
   const path = resolve(directory);
-  const isNew = await checkEmpty(path, directory);
+  await checkEmpty(path, directory);
+  const created = missingDirectories(path);
   try {
     const { nodeId, counters } = await restoreInto(path);
     const noun = counters === 1 ? 'counter' : 'counters';
     stdout.write(`${directory}: restored ${counters} ${noun} of node '${nodeId}'\n`);
   } catch (error) {
-    if (isNew) await rmdir(path).catch(() => {});
+    for (const each of created) await rmdir(each).catch(() => {});
     if (error instanceof RestoreError)
       throw new Error(`${error.message}; nothing has been restored`, { cause: error });
     throw new Error(`${directory} cannot be written: ${asError(error).message}`, { cause: error });
@@ -93,10 +96,12 @@ async function giveToOwner(path: string): Promise<void> {
   await chown(join(path, INCOMPLETE), uid, gid).catch(() => {});
 }
 
-/**
- * Resolves with true if the directory does not exist, and false if it is empty. Otherwise rejects with a UsageError.
- */
-async function checkEmpty(path: string, directory: string): Promise<boolean> {
+/** Returns `path` and those of its parents that do not exist, innermost first. The list is empty if `path` exists. */
+const missingDirectories = (path: string): string[] =>
+  existsSync(path) || dirname(path) === path ? [] : [path, ...missingDirectories(dirname(path))];
+
+/** Rejects with a UsageError unless the directory is empty or does not exist. */
+async function checkEmpty(path: string, directory: string): Promise<void> {
   const names = await readdir(path).catch((error: unknown) => {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
     throw new UsageError(`${directory} cannot be used: ${asError(error).message}`);
@@ -104,5 +109,4 @@ async function checkEmpty(path: string, directory: string): Promise<boolean> {
   // Ignore `lost+found`, which a freshly formatted volume has at its root.
   if (names?.some((name) => name !== 'lost+found') === true)
     throw new UsageError(`${directory} is not empty: restore the backup into a new or empty directory`);
-  return names === undefined;
 }

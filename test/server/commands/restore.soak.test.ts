@@ -167,7 +167,7 @@ describe('the restore command', async () => {
       Buffer.alloc(0),
     ]) {
       const above = temporaryDirectory();
-      const { status, stderr } = restore(join(above, 'new'), input);
+      const { status, stderr } = restore(join(above, 'new/and/nested'), input);
       expect([status, linesOf(stderr).length]).toEqual([1, 1]);
       expect(String(stderr)).toMatch(/; nothing has been restored\n$/);
       expect(readdirSync(above)).toEqual([]);

@@ -14,10 +14,12 @@ import type { Identity } from '../../../common/crdt/replica-id.ts';
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
 import { DecodeError, decodeJson, fields, integer } from '../../../common/runtime/decode.ts';
 import type { Files } from '../../../common/runtime/files.ts';
+import { excerpt, printable } from '../../../common/runtime/quoting.ts';
 import type { Counters } from '../counters.ts';
 import type { IdempotencyRecord, IdempotencyRecords } from '../idempotency.ts';
 import type { Visitors } from '../visitors.ts';
-import { CorruptFile, encodeFrame, scanFrames } from './frame.ts';
+import { encodeFrame, HEAD_BYTES, isIntact, lengthFrom, payloadStartsWith } from './frame.ts';
+import { LINE_FEED, PieceReader } from './piece-reader.ts';
 import { decodeRecord, encodeRecord, FORMAT, type LogRecord } from './record.ts';
 import { segmentName } from './segment.ts';
 
@@ -107,55 +109,90 @@ interface Restored {
 }
 
 /**
+ * The maximum length of a record in a backup. No server can write a longer one, whatever its flags: a record is encoded
+ * as one string, V8 limits a string to fewer than 2^29 characters, and each of those takes at most three bytes.
+ */
+const MAX_RECORD_MIB = 1536;
+
+const NOT_A_BACKUP =
+  'this is not a backup: use a file from GET /backup, or g-counter-server import for counts in CSV or JSON';
+const TRUNCATED = 'the backup is truncated: download it again';
+const CHANGED = 'the backup has changed since it was written';
+
+/** How the first and the last record of a backup begin. */
+const FIRST_RECORD = Buffer.from('{"segment":');
+const LAST_RECORD = Buffer.from('{"backup":');
+
+/**
  * Verifies a backup and writes it into an empty directory. Rejects with a RestoreError if the input is not a complete
  * backup. The caller must then delete the partly written file.
  */
 export async function restoreBackup(pieces: AsyncIterable<Buffer>, files: Files): Promise<Restored> {
   const file = await files.open(segmentName(1));
-  let bytes = 0;
+  const input = new PieceReader(asServed(pieces));
   let checksum = 0;
   let nodeId: string | undefined;
-  let isEnded = false;
   const counters = new Set<string>();
   try {
-    const { end, bytes: all } = await scanFrames(asServed(pieces), 'the backup', async (frame) => {
-      if (isEnded) throw new RestoreError('the file has extra data after the end of the backup');
-      const ending = endFrom(frame.payload.toString());
-      if (ending !== undefined) {
-        isEnded = true;
-        if (ending.bytes === bytes && ending.crc32 === checksum) return;
-        throw new RestoreError(
-          'the backup has changed since it was written: its length or checksum does not match',
-        );
-      }
-      const record = decodeRecord(frame.payload);
-      if ((bytes === 0) !== (record.segment?.file === NO_FILE))
-        throw new RestoreError('this is not a backup');
+    const start = await input.peek(HEAD_BYTES + FIRST_RECORD.length);
+    if (start === undefined || !payloadStartsWith(start, FIRST_RECORD)) throw new RestoreError(NOT_A_BACKUP);
+    let frame = await peekFrame(input);
+    for (; !payloadStartsWith(frame, LAST_RECORD); frame = await peekFrame(input)) {
+      const record = decodeRecord(frame.subarray(HEAD_BYTES, -1));
+      if ((input.position === 0) !== (record.segment?.file === NO_FILE)) throw new RestoreError(NOT_A_BACKUP);
       nodeId ??= record.identity?.nodeId;
       for (const key of record.totals?.keys() ?? []) counters.add(key);
-      bytes += frame.bytes.length;
-      checksum = crc32(frame.bytes, checksum);
-      await file.append(frame.bytes);
-    });
-    if (!isEnded || end < all) throw new RestoreError('the backup is truncated: download it again');
-    if (nodeId === undefined) throw new RestoreError('this is not a backup');
+      checksum = crc32(frame, checksum);
+      await file.append(frame);
+      input.skip(frame.length);
+    }
+    checkEnd(frame, input.position, checksum);
+    if ((await input.peek(frame.length + 1)) !== undefined)
+      throw new RestoreError('the file has extra data after the end of the backup');
+    if (nodeId === undefined) throw new RestoreError(NOT_A_BACKUP);
     await file.sync();
   } catch (error) {
     throw asRestoreError(error);
   } finally {
+    await input.close();
     await file.close();
   }
   await files.syncDirectory();
   return { nodeId, counters: counters.size };
 }
 
+/**
+ * Resolves with the next frame without consuming it, and rejects with a RestoreError if there is no intact frame. Unlike
+ * `scanFrames`, this never reads past a damaged frame, because a backup cannot end with an interrupted append.
+ */
+async function peekFrame(input: PieceReader): Promise<Buffer> {
+  const at = `at byte ${input.position}`;
+  const head = await input.peek(HEAD_BYTES);
+  if (head === undefined) throw new RestoreError(TRUNCATED);
+  const length = lengthFrom(head);
+  if (length === undefined) throw new RestoreError(`${CHANGED}: ${at}, the record has no valid header`);
+  if (length > MAX_RECORD_MIB * 2 ** 20)
+    throw new RestoreError(`the record ${at} is larger than the limit of ${MAX_RECORD_MIB} MiB`);
+  const frame = await input.peek(HEAD_BYTES + length + 1);
+  if (frame === undefined) throw new RestoreError(TRUNCATED);
+  if (!isIntact(frame)) throw new RestoreError(`${CHANGED}: ${at}, the record does not match its checksum`);
+  return frame;
+}
+
+/** Throws unless the last frame of a backup has the length and the checksum of everything before that frame. */
+function checkEnd(frame: Buffer, bytes: number, checksum: number): void {
+  const { backup } = fields(decodeJson(frame.toString('utf8', HEAD_BYTES)), 'the end', ['backup']);
+  const end = fields(backup, 'the end', ['format', 'bytes', 'crc32']);
+  if (integer(end['bytes']) !== bytes || integer(end['crc32']) !== checksum)
+    throw new RestoreError(`${CHANGED}: its length or checksum does not match`);
+}
+
 /** The error for input that is not a complete, undamaged backup. */
 export class RestoreError extends Error {}
 
 function asRestoreError(error: unknown): unknown {
-  if (error instanceof CorruptFile)
-    return new RestoreError(`the backup has changed since it was written: ${error.where}`);
-  if (error instanceof DecodeError) return new RestoreError(`the backup cannot be read: ${error.message}`);
+  if (error instanceof DecodeError)
+    return new RestoreError(`the backup cannot be read: ${printable(excerpt(error.message))}`);
   if (error instanceof Error && 'syscall' in error && error.syscall === 'read')
     return new RestoreError(`the backup cannot be read: ${error.message}`);
   const isUnpacking = error instanceof Error && 'code' in error && String(error.code).startsWith('Z_');
@@ -163,21 +200,10 @@ function asRestoreError(error: unknown): unknown {
 }
 
 /**
- * If `payload` is the final frame of a backup, returns the length and checksum in it. Returns undefined for any other
- * frame, and throws a DecodeError if the final frame is malformed.
- */
-function endFrom(payload: string): { bytes: number; crc32: number } | undefined {
-  if (!payload.startsWith('{"backup":')) return undefined;
-  const { backup } = fields(decodeJson(payload), 'the end', ['backup']);
-  const end = fields(backup, 'the end', ['format', 'bytes', 'crc32']);
-  return { bytes: integer(end['bytes']), crc32: integer(end['crc32']) };
-}
-
-/**
  * Yields the bytes of a backup as the server sent them, by undoing what tools commonly do when they save it: gzip, a
  * byte-order mark, UTF-16 (PowerShell's `>`), CRLF line endings (a terminal) and empty lines (`curl -w`). This is
  * lossless, because a backup contains neither carriage returns nor empty lines. Throws a RestoreError if the input is
- * empty or is obviously something else, such as an error page.
+ * empty, or at the first zero byte, which no backup contains either.
  */
 async function* asServed(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const iterator = pieces[Symbol.asyncIterator]();
@@ -191,10 +217,10 @@ async function* asServed(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> 
   }
   const [, encoding] = MARKS.find(([mark]) => first.indexOf(mark) === 0) ?? [];
   const decoder = encoding === undefined ? undefined : new TextDecoder(encoding);
-  checkAnswer(first);
   let isAtLineStart = true;
   for await (const piece of all) {
     const bytes = decoder === undefined ? piece : Buffer.from(decoder.decode(piece, { stream: true }));
+    if (bytes.includes(0)) throw new RestoreError('this is not an intact backup: it contains zero bytes');
     const isChanged: boolean =
       bytes.includes('\r') || bytes.includes('\n\n') || (isAtLineStart && bytes[0] === LINE_FEED);
     // Latin-1 maps each byte to one character, so the replacements leave all other bytes unchanged.
@@ -213,7 +239,6 @@ async function* asServed(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> 
 }
 
 const GZIP = Buffer.from([0x1f, 0x8b]);
-const LINE_FEED = 0x0a;
 const MARKS = [
   [Buffer.from([0xff, 0xfe]), 'utf-16le'],
   [Buffer.from([0xfe, 0xff]), 'utf-16be'],
@@ -223,19 +248,4 @@ const MARKS = [
 async function* followedBy(first: Buffer, rest: AsyncIterator<Buffer>): AsyncGenerator<Buffer> {
   yield first;
   for (let next = await rest.next(); next.done !== true; next = await rest.next()) yield next.value;
-}
-
-/** Throws a RestoreError with a specific message if the input begins like HTML, a JSON error response, or an export. */
-function checkAnswer(piece: Buffer): void {
-  const text = piece.toString();
-  if (/^\s*</.test(text)) throw new RestoreError('this is a web page, not a backup');
-  const [, message] = /^\s*\{"error":.*"message":("(?:[^"\\]|\\.)*")/.exec(text) ?? [];
-  // The first line looks like CSV or JSON, and lacks the hexadecimal header that every frame has.
-  if (message === undefined && /^(?!.*[\da-f]{8} )[^\0\n]*[,;\t{]/.test(text)) {
-    throw new RestoreError('this is not a backup; for counts in CSV or JSON, use g-counter-server import');
-  }
-  if (message === undefined) return;
-  throw new RestoreError(
-    `this is an error response from the server, not a backup: ${String(decodeJson(message))}`,
-  );
 }

@@ -75,7 +75,7 @@ export async function scanFrames(
 }
 
 /** Whether a frame ends with a line feed, and its payload matches the checksum in its header. */
-const isIntact = (bytes: Buffer): boolean =>
+export const isIntact = (bytes: Buffer): boolean =>
   bytes.at(-1) === LINE_FEED &&
   hex(crc32(bytes.subarray(HEAD_BYTES, -1))) === bytes.toString('latin1', 9, 17);
 
@@ -97,7 +97,7 @@ function isTorn(start: number, most: number, line: Buffer | undefined): boolean 
 }
 
 /** Returns the payload length from a frame's header, or undefined if the bytes are not a valid header. */
-function lengthFrom(bytes: Buffer): number | undefined {
+export function lengthFrom(bytes: Buffer): number | undefined {
   const head = bytes.toString('latin1', 0, HEAD_BYTES);
   const isHead = HEAD.test(head) && hex(crc32(bytes.subarray(0, 18))) === head.slice(18, 26);
   return isHead ? Number.parseInt(head, 16) : undefined;
@@ -106,7 +106,7 @@ function lengthFrom(bytes: Buffer): number | undefined {
 const hex = (number: number): string => number.toString(16).padStart(8, '0');
 
 const HEAD = /^[0-9a-f]{8} [0-9a-f]{8} [0-9a-f]{8} $/;
-const HEAD_BYTES = 27;
+export const HEAD_BYTES = 27;
 const SECTOR_BYTES = 512;
 
 /**
@@ -114,13 +114,9 @@ const SECTOR_BYTES = 512;
  * and leaves the files as they are.
  */
 export class CorruptFile extends Error {
-  /** The byte offset and the description of the damage, for use in another message: "at byte 27, …". */
-  readonly where: string;
-
   /** `byte` is the offset at which the damage was detected, and `what` describes the damage for the message. */
   constructor(file: string, byte: number, what: string) {
     super(`${file} is corrupt at byte ${byte}: ${what}. Nothing has been changed. ${ADVICE}`);
-    this.where = `at byte ${byte}, ${what}`;
   }
 }
 

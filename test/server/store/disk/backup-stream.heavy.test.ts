@@ -1,5 +1,5 @@
 /** Tests taking a backup of a store that keeps counting, and restoring it. */
-import { gzipSync } from 'node:zlib';
+import { crc32, gzipSync } from 'node:zlib';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { restoreBackup, RestoreError } from '../../../../src/server/store/disk/backup.ts';
@@ -189,7 +189,35 @@ describe('restoring a backup', async () => {
 
   test('refuses a segment of the write-ahead log as not being a backup', async () => {
     const segment = sim.files.bytes('counters-000001.log');
-    await expect(attempt(segment)).rejects.toThrow(new RestoreError('this is not a backup'));
+    await expect(attempt(segment)).rejects.toThrow('this is not a backup');
+  });
+
+  /** Returns the start of a backup whose first record claims to have `length` bytes. */
+  function claiming(length: number): Buffer {
+    const numbers = `${length.toString(16).padStart(8, '0')} 00000000 `;
+    return Buffer.from(`${numbers}${crc32(numbers).toString(16).padStart(8, '0')} {"segment":`);
+  }
+
+  test.each([
+    ['zero bytes', Buffer.alloc(0), '\0', 'zero bytes'],
+    ['one line of text', Buffer.alloc(0), 'x', 'not a backup'],
+    ['a truncated backup followed by text', backup.subarray(0, 60), 'x', 'does not match its checksum'],
+    ['a whole record followed by text', Buffer.from(`${lines[0]}\n`), 'x', 'no valid header'],
+    ['a whole backup followed by text', backup, 'x', 'extra data'],
+    [
+      'a record of the largest size that is filled with zero bytes',
+      claiming(1536 * 2 ** 20),
+      '\0',
+      'zero bytes',
+    ],
+    ['a record that is too large', claiming(1536 * 2 ** 20 + 1), 'x', 'the limit of 1536 MiB'],
+  ])('restore refuses %s without reading the rest of the input', async (_, start, filler, message) => {
+    async function* input(): AsyncGenerator<Buffer> {
+      yield start;
+      yield Buffer.alloc(1000, filler);
+      throw new Error('restore has read too much');
+    }
+    await expect(restoreBackup(input(), new MemoryFiles())).rejects.toThrow(message);
   });
 
   test('refuses a backup in a newer format, and says to use a newer version', async () => {
@@ -235,11 +263,11 @@ describe('restoring a file that was saved by another tool', async () => {
     [
       'a JSON error response from the server',
       '{"error":{"code":"unauthorized","message":"the token is wrong"}}',
-      'the token is wrong',
+      'not a backup: use a file from GET /backup',
     ],
-    ['an HTML error page from a proxy', '<html>502</html>', 'a web page'],
-    ['a CSV file of counts', 'key,value\n/,5\n', 'use g-counter-server import'],
-    ['a JSON export', '{\n  "/": {"node-1": 5}\n}\n', 'use g-counter-server import'],
+    ['an HTML error page from a proxy', '<html>502</html>', 'not a backup: use a file from GET /backup'],
+    ['a CSV file of counts', 'key,value\n/,5\n', 'g-counter-server import'],
+    ['a JSON export', '{\n  "/": {"node-1": 5}\n}\n', 'g-counter-server import'],
     ['an empty file', '', 'empty'],
     ['a truncated gzip file', gzipSync(backup).subarray(0, 60), 'cannot be decompressed'],
   ])('refuses %s with a message that says what is wrong', async (_, content, message) => {
