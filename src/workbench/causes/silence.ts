@@ -11,6 +11,7 @@ import { deliveriesIn, type Event, type Operation, type Trace } from '../run/tra
 import { counted, shown, shownInFull, shownUpTo } from '../run/words.ts';
 import { type StoreCall, callsOf, hasSameKey } from '../facts/calls.ts';
 import { because, type Finding, keyName, losesWrites } from './causes.ts';
+import { misdirectedReply } from './misdirected-reply.ts';
 import { missedReply } from './missed-reply.ts';
 import { REPEATED_CAS_REMEDY, STARTUP_REMEDY } from './remedies.ts';
 import { exitReason, quoted } from './stderr.ts';
@@ -24,6 +25,7 @@ export function causeOfSilence(trace: Trace, failed: Operation | undefined): Fin
   const calls = callsOf(trace.events);
   const cause =
     noLock(trace) ??
+    misdirectedReply(trace, failed) ??
     noHandler(trace) ??
     missedReply(trace, failed) ??
     missingKey(trace, calls, failed) ??
