@@ -4,7 +4,10 @@
  * Decoding only checks that a message has a source, a destination, and a body that is an object. Each handler checks
  * the fields of the body that it uses.
  */
-import { isObject, parseJson } from './runtime/json.ts';
+import { asError } from './runtime/error.ts';
+import { isObject, isTooDeep, MAX_DEPTH, parseJson } from './runtime/json.ts';
+import { MAX_LINE_CHARS } from './runtime/lines.ts';
+import { printable } from './runtime/quoting.ts';
 
 /** One message between clients, nodes and services; on stdin and stdout, one JSON object per line. */
 export interface Message {
@@ -27,15 +30,21 @@ export interface OutgoingBody {
   [field: string]: unknown;
 }
 
-/** Decodes one line. Returns undefined if it is not a message. */
-export function decodeMessage(line: string): Message | undefined {
+/** Decodes one line. If the line is not a message, returns the reason as a phrase for the user. */
+export function decodeMessage(line: string): Message | string {
+  if (line.length > MAX_LINE_CHARS) return `it is longer than the limit of ${MAX_LINE_CHARS} characters`;
+  if (isTooDeep(line)) return `it is nested deeper than the limit of ${MAX_DEPTH} levels`;
   try {
-    const message: unknown = parseJson(line);
-    return isMessage(message) ? message : undefined;
-  } catch {
-    return undefined;
+    const json: unknown = parseJson(line);
+    return isMessage(json) ? json : 'a message needs the strings "src" and "dest" and the object "body"';
+  } catch (error) {
+    return `${printable(asError(error).message)}; write one JSON message per line, in UTF-8`;
   }
 }
+
+/** Whether a line of a fixture is blank or a `#` comment. A line that is too long is neither, because it has been cut. */
+export const isBlankOrComment = (line: string): boolean =>
+  line.length <= MAX_LINE_CHARS && /^\s*(?:#|$)/.test(line);
 
 function isMessage(json: unknown): json is Message {
   return (

@@ -22,6 +22,7 @@
  */
 import type { CounterType } from '../common/crdt/counter-type.ts';
 import { pause } from '../common/runtime/clock.ts';
+import { excerpt } from '../common/runtime/quoting.ts';
 import { type Random, uniqueIntegers } from '../common/runtime/random.ts';
 import type { Counter } from './message-loop.ts';
 import { type OpenRequest, OpenRequests, RequestError } from './requests.ts';
@@ -274,7 +275,7 @@ export class PerNodeCounter<Total> implements Counter {
     if (this.#arithmetic.isTotal(json)) return json;
     throw new RequestError(
       'abort',
-      `${key} holds ${JSON.stringify(json).slice(0, 100)}, which is not a counter's total`,
+      `${key} holds ${excerpt(JSON.stringify(json))}, which is not a counter's total`,
     );
   }
 

@@ -10,33 +10,42 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { errorCodes } from '../common/error-codes.ts';
-import { type Body, decodeMessage, isMessageId, type Message, type OutgoingBody } from '../common/message.ts';
+import {
+  type Body,
+  decodeMessage,
+  isBlankOrComment,
+  isMessageId,
+  type Message,
+  type OutgoingBody,
+} from '../common/message.ts';
 import type { Clock } from '../common/runtime/clock.ts';
 import { guardLines, type LineWriter } from '../common/runtime/lines.ts';
 import type { Log } from '../common/runtime/log.ts';
+import { excerpt } from '../common/runtime/quoting.ts';
 import { type Random, uniqueIntegers } from '../common/runtime/random.ts';
 import { RequestError, stoppingError } from './requests.ts';
 import { type Call, Rpc } from './rpc.ts';
 
 /**
  * Delivers each message in `input` to `node`, and resolves when the input ends. Lines that are not messages are
- * skipped. `checkLine` sees every line, so that it can warn about mistakes. Reading pauses while too much of the node's
- * `output` is waiting to be written.
+ * skipped. `checkLine` gets each message, or the reason why a line is not one, so that it can warn about mistakes.
+ * Reading pauses while too much of the node's `output` is waiting to be written.
  */
 export async function runMessageLoop(
   node: MaelstromNode,
   input: Readable,
   output: LineWriter,
-  checkLine: (line: string, lineNumber: number, message: Message | undefined) => void,
+  checkLine: (line: string, lineNumber: number, message: Message | string) => void,
 ): Promise<void> {
   const text = guardLines(input);
   const lines = createInterface({ input: text, crlfDelay: Infinity });
   let lineNumber = 0;
   lines.on('line', (line) => {
     lineNumber++;
+    if (isBlankOrComment(line)) return;
     const message = decodeMessage(line);
     checkLine(line, lineNumber, message);
-    if (message !== undefined) node.deliver(message);
+    if (typeof message !== 'string') node.deliver(message);
     // Pause the stream and not `lines`, because newer versions of Node.js throw if `lines` is resumed after its end.
     output.throttle(text);
   });
@@ -143,11 +152,15 @@ export class MaelstromNode {
         return this.#reply(request, { type: 'init_ok', in_reply_to: id });
       }
       const counter = this.#state?.counter;
-      if (counter === undefined) throw new RequestError('temporarily-unavailable', `${type} before init`);
+      if (counter === undefined)
+        throw new RequestError('temporarily-unavailable', `${excerpt(type)} before init`);
       if (type === 'add') {
         if (delta === undefined) throw new RequestError('malformed-request', 'an add needs a delta');
         if (!this.#options.isDelta(delta)) {
-          throw new RequestError('malformed-request', `${JSON.stringify(delta)} is not a valid delta`);
+          throw new RequestError(
+            'malformed-request',
+            `${excerpt(JSON.stringify(delta))} is not a valid delta`,
+          );
         }
         await counter.add(delta);
         return this.#reply(request, { type: 'add_ok', in_reply_to: id });
@@ -157,7 +170,8 @@ export class MaelstromNode {
         return this.#reply(request, { type: 'read_ok', value, in_reply_to: id });
       }
       const handler = counter.handlers?.get(type);
-      if (handler === undefined) throw new RequestError('not-supported', `unknown request type ${type}`);
+      if (handler === undefined)
+        throw new RequestError('not-supported', `unknown request type ${excerpt(type)}`);
       return this.#reply(request, { ...(await handler(request.body)), in_reply_to: id });
     } catch (error) {
       return this.#reply(request, { ...this.#errorBody(error), in_reply_to: id });
@@ -171,7 +185,7 @@ export class MaelstromNode {
     }
     if (this.#state !== undefined) {
       if (this.#state.nodeId === nodeId) return;
-      throw new RequestError('malformed-request', `this node is ${this.#state.nodeId} already`);
+      throw new RequestError('malformed-request', `this node is ${excerpt(this.#state.nodeId)} already`);
     }
     const { createCounter, send, random, clock, replyTimeoutMs } = this.#options;
     // Message ids start at a random number, so that a late reply to an earlier process with this node id is not

@@ -5,6 +5,7 @@
  */
 import { errorCodes } from '../common/error-codes.ts';
 import type { Body } from '../common/message.ts';
+import { excerpt } from '../common/runtime/quoting.ts';
 import type { Call } from './rpc.ts';
 
 /**
@@ -64,6 +65,6 @@ export class KeyValueClient implements KeyValueStore {
   }
 
   #unexpected(requestType: string, reply: Body): Error {
-    return new Error(`${this.#service} replied to ${requestType} with ${JSON.stringify(reply)}`);
+    return new Error(`${this.#service} replied to ${requestType} with ${excerpt(JSON.stringify(reply))}`);
   }
 }

@@ -17,6 +17,8 @@ const lines = messages.map((message) => JSON.stringify(message));
 const [initLine = '', addLine = '', readLine = ''] = lines;
 const plain = `${lines.join('\n')}\n`;
 
+const ADVICE = /JSON.*; write one JSON message per line, in UTF-8$/;
+
 async function replay(input: string | Buffer, args = ['--store', 'memory']) {
   const node = startNode(...args);
   node.child.stdin?.write(input);
@@ -36,25 +38,18 @@ test.each([
 
 describe('a line that is not a message', () => {
   test.each([
-    ['a missing comma', addLine.replace(',', ' '), /invalid JSON: /],
-    ['a missing quote', addLine.replace('"add"', '"add'), /invalid JSON: (?!a bracket)/],
-    ['a missing brace', addLine.slice(0, -1), /a bracket is still open/],
-    ['two messages', addLine + addLine, /invalid JSON: /],
-    ['a timestamp before it', `2026-01-02 03:04:05 Received ${addLine}`, /log prefix/],
-    ['a level in brackets before it', `[INFO] ${addLine}`, /log prefix/],
+    ['a missing comma', addLine.replace(',', ' '), ADVICE],
+    ['a missing brace', addLine.slice(0, -1), ADVICE],
+    ['two messages', addLine + addLine, ADVICE],
+    ['a timestamp before it', `2026-01-02 03:04:05 Received ${addLine}`, ADVICE],
     ['only a body', '{"type":"add","delta":5}', /needs the strings "src" and "dest"/],
-    ['a number', '17', /this JSON is not a message/],
+    ['a list of messages', `[${addLine}]`, /needs the strings "src" and "dest"/],
     ['terminal escapes', '\u001b[31mred', /^\P{Cc}*$/u],
   ])('is skipped, with a warning that gives its line number and the cause: %s', async (_, line, cause) => {
     const { replies, warnings } = await replay(`${initLine}\r\n\r\n${line}\r\n${readLine}`);
     expect(replies).toEqual([initOk, readOk(3, 0)]);
     expect(warnings).toEqual([expect.stringMatching(/^g-counter: ignored line 3: /)]);
     expect(warnings[0]).toMatch(cause);
-  });
-
-  test('does not suppress the warning for a later invalid line, even if it leaves a bracket open', async () => {
-    const { warnings } = await replay(`{\n${initLine}\noops\n`);
-    expect(warnings).toEqual([expect.stringContaining('line 1: '), expect.stringContaining('line 3: ')]);
   });
 
   test('gets its own warning only the first five times, and a final warning gives the total', async () => {
@@ -138,42 +133,14 @@ describe('a request with an in_reply_to', () => {
   });
 });
 
-test('pretty-printed messages get one warning each, at their first line', async () => {
-  const pretty = messages.map((message) => JSON.stringify(message, undefined, 2)).join('\n');
-  const firstLines = pretty.split('\n').flatMap((line, index) => (line === '{' ? [index + 1] : []));
-  expect((await replay(pretty)).warnings).toEqual([
-    ...firstLines.map((number) => expect.stringMatching(`line ${number}: .*must be on one line`)),
-    expect.stringContaining(`ignored ${pretty.split('\n').length} lines in total`),
-  ]);
+test.each([
+  ['pretty-printed messages', JSON.stringify(init(), undefined, 2)],
+  ['UTF-16', Buffer.from(`\ufeff${plain}`, 'utf16le')],
+])('a file with %s gets no replies, and a warning that says what to write instead', async (_, input) => {
+  const { replies, warnings } = await replay(input);
+  expect(replies).toEqual([]);
+  expect(warnings[0]).toMatch(ADVICE);
 });
-
-test.each([
-  ['on one line', JSON.stringify(messages)],
-  ['with a message on each line', `[\n${lines.join(',\n')}\n]\n`],
-  ['pretty-printed', JSON.stringify(messages, undefined, 2)],
-])(
-  'input that is a JSON array gets a warning that says so, and no misleading warnings: %s',
-  async (_, input) => {
-    const { warnings } = await replay(input);
-    expect(warnings[0]).toMatch(/line 1: .*JSON array/);
-    expect(warnings.filter((warning) => !/JSON array|in total/.test(warning))).toEqual([]);
-  },
-);
-
-test.each([
-  ['little-endian', Buffer.from(`\ufeff${plain}`, 'utf16le')],
-  ['little-endian with CRLF', Buffer.from(`\ufeff${plain.replaceAll('\n', '\r\n')}`, 'utf16le')],
-  ['big-endian', Buffer.from(`\ufeff${plain}`, 'utf16le').swap16()],
-  ['without a byte order mark', Buffer.from(plain, 'utf16le')],
-])(
-  'input in UTF-16 gets a single warning that names the encoding, and a count of the ignored lines: %s',
-  async (_, input) => {
-    expect((await replay(input)).warnings).toEqual([
-      expect.stringMatching(/line 1: the input is UTF-16/),
-      expect.stringContaining('ignored 3 lines in total'),
-    ]);
-  },
-);
 
 describe('input that contains messages from the node itself', () => {
   test.each([

@@ -10,10 +10,26 @@
  */
 
 /**
- * The maximum nesting of arrays and objects that `Reader` accepts. It is recursive, so deeper text could overflow the
- * stack.
+ * The maximum nesting of arrays and objects that `Reader` accepts, and the limit for a message of Maelstrom's protocol.
+ * `Reader` and `JSON.stringify` are recursive, so deeper text could overflow the stack.
  */
 export const MAX_DEPTH = 1000;
+
+/** Whether a text nests brackets and braces more than `MAX_DEPTH` levels deep. The text need not be valid JSON. */
+export function isTooDeep(text: string): boolean {
+  if (text.length <= MAX_DEPTH) return false;
+  let depth = 0;
+  let isInString = false;
+  for (let at = 0; at < text.length && depth <= MAX_DEPTH; at++) {
+    const next = text.charCodeAt(at);
+    if (next === BACKSLASH) at++;
+    else if (next === QUOTE) isInString = !isInString;
+    else if (isInString) continue;
+    else if (next === OPEN_BRACE || next === OPEN_BRACKET) depth++;
+    else if (next === CLOSE_BRACE || next === CLOSE_BRACKET) depth--;
+  }
+  return depth > MAX_DEPTH;
+}
 
 /**
  * Parses JSON like `JSON.parse`, but skips a byte order mark, and returns NaN for a number that is an integer only
@@ -122,7 +138,8 @@ class Reader {
     }
     do array.push(this.#value());
     while (this.#goesOn(CLOSE_BRACKET));
-    return array;
+    // `push` reserves room for 17 elements. A copy has no spare room, so many short arrays take a third of the memory.
+    return array.slice();
   }
 
   /** Skips the comma before another value, or the closing character. Returns whether another value follows. */

@@ -8,10 +8,10 @@ import { type Readable, Transform, type TransformCallback, type Writable } from 
 import { afterThisTurn } from './system.ts';
 
 /**
- * The maximum length of a line. Longer lines are cut, so that a sender that never writes a newline cannot fill the
- * memory.
+ * The maximum length of a line. Parsed JSON can take 30 times as much memory as its text, so a line of this length still
+ * fits into a small heap.
  */
-export const MAX_LINE_CHARS = 64 * 2 ** 20;
+export const MAX_LINE_CHARS = 10_000_000;
 
 /**
  * Buffered output is flushed when it reaches this size, or at the end of the current turn of the event loop. A pipe
@@ -29,7 +29,7 @@ interface LineSource {
 
 /**
  * Calls `onLine` for each line of `input`, in order, and `onEnd` after the last. Lines end with LF or CRLF and may
- * arrive in any chunks.
+ * arrive in any chunks. A line that exceeds `MAX_LINE_CHARS` can lack a part, but is still longer than that limit.
  */
 export function readLines(input: Readable, onLine: (line: string) => void, onEnd: () => void): LineSource {
   const lines = createInterface({ input: guardLines(input), crlfDelay: Infinity });
@@ -52,14 +52,15 @@ class LineGuard extends Transform {
     super({ encoding: 'utf8', decodeStrings: false });
   }
 
-  override _transform(text: string, _encoding: string, done: TransformCallback): void {
-    const end = text.lastIndexOf('\n');
-    const unendedChars = end === -1 ? this.#unendedChars + text.length : text.length - end - 1;
-    const alreadyTooLong = this.#unendedChars > MAX_LINE_CHARS;
-    this.#unendedChars = unendedChars;
-    if (end !== -1 || unendedChars <= MAX_LINE_CHARS) done(null, escapeSeparators(text));
-    // Replace the dropped part of the line with a NUL character, so that what remains can never be valid JSON.
-    else done(null, alreadyTooLong ? null : '\0');
+  override _transform(piece: string, _encoding: string, done: TransformCallback): void {
+    const text = escapeSeparators(piece);
+    const afterLineFeed = text.slice(text.lastIndexOf('\n') + 1);
+    // `readline` also ends a line at a carriage return.
+    const unendedChars = afterLineFeed.length - afterLineFeed.lastIndexOf('\r') - 1;
+    if (unendedChars < text.length) this.#unendedChars = unendedChars;
+    else if (this.#unendedChars <= MAX_LINE_CHARS) this.#unendedChars += unendedChars;
+    else return done();
+    done(null, text);
   }
 }
 

@@ -11,6 +11,13 @@ export const printable = (text: string): string =>
       : `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 
+/** The most characters of its input that an error message quotes. */
+const EXCERPT_CHARS = 100;
+
+/** Returns the beginning of a text that a message quotes, with an ellipsis if the text is longer. */
+export const excerpt = (text: string): string =>
+  text.length <= EXCERPT_CHARS ? text : `${text.slice(0, EXCERPT_CHARS).replace(/\p{Cs}$/u, '')}…`;
+
 /** Replaces control characters, and all other characters that XML forbids, with U+FFFD. Those in `kept` stay. */
 export const replaceControls = (text: string, kept = ''): string =>
   text.replaceAll(/[\p{Cc}\p{Cs}\ufffe\uffff]/gu, (character) =>

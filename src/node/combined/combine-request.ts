@@ -7,6 +7,7 @@
  */
 import { decodeTotals, encodeTotals, type Totals } from './vector.ts';
 import type { CounterType } from '../../common/crdt/counter-type.ts';
+import { excerpt } from '../../common/runtime/quoting.ts';
 import { RequestError } from '../requests.ts';
 import type { Handler } from '../message-loop.ts';
 import type { Call } from '../rpc.ts';
@@ -37,7 +38,8 @@ export function askToCombine<Total>(arithmetic: CounterType<Total>, call: Call):
   return async (nodeId, claims, wantsTotals) => {
     const reply = await call(nodeId, { type: 'combine', claims: encodeTotals(claims), read: wantsTotals });
     const totals = reply['type'] === 'combine_ok' ? decodeTotals(arithmetic, reply['totals']) : undefined;
-    if (totals === undefined) throw new Error(`${nodeId} replied to combine with ${JSON.stringify(reply)}`);
+    if (totals === undefined)
+      throw new Error(`${nodeId} replied to combine with ${excerpt(JSON.stringify(reply))}`);
     return { totals, isAlone: reply['alone'] === true };
   };
 }

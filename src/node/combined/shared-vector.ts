@@ -5,6 +5,7 @@
  * was up to date.
  */
 import { type CounterType, mergeTotals } from '../../common/crdt/counter-type.ts';
+import { excerpt } from '../../common/runtime/quoting.ts';
 import { barrierOf } from '../counter.ts';
 import { RequestError } from '../requests.ts';
 import type { KeyValueStore } from '../seq-kv-client.ts';
@@ -65,7 +66,7 @@ export class SharedVector<Total> {
     const found = await retry(() => store.read(KEY), isNeeded, this.#options);
     const vector = found === undefined ? emptyVector : decodeVector(arithmetic, found);
     if (vector === undefined) {
-      const shown = JSON.stringify(found).slice(0, 100);
+      const shown = excerpt(JSON.stringify(found));
       throw new RequestError('abort', `${KEY} holds ${shown}, which is not a vector of totals`);
     }
     return this.#see(vector);

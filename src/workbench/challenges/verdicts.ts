@@ -10,7 +10,7 @@ export interface Verdict {
   /** The name of the check as it is printed, such as `Maelstrom's check`. */
   readonly name: string;
   /**
-   * Whether the run passed this check. `unknown` means that nothing was wrong, but the run was interrupted or contains
+   * Whether the run passed this check. `unknown` means that nothing was wrong, but the run was cut short or contains
    * too little to judge. `crashed` means that a node exited or did not start, in which case Maelstrom reports an error
    * instead of a verdict.
    */
@@ -34,6 +34,8 @@ export const wordFor = ({ valid, remarks }: Pick<Verdict, 'valid' | 'remarks'>):
     crashed: 'NONE',
   })[`${valid}`];
 
+const MAELSTROMS_CHECK = "Maelstrom's check";
+
 interface RunVerdicts {
   readonly verdicts: Readonly<Record<Check, Verdict>>;
   /** The problems that the strict check found. */
@@ -53,6 +55,19 @@ export function judge(
   unavailable: readonly string[],
 ): RunVerdicts {
   const { stopped, protocolProblems } = trace;
+  if (stopped?.kind === 'limit') {
+    const unknown = {
+      valid: 'unknown',
+      problems: [stopped.text],
+      remarks: [],
+      reason: 'the run could not be judged',
+    } as const;
+    const [maelstrom, strict] = [
+      { name: MAELSTROMS_CHECK, ...unknown },
+      { name: challenge.strict.name, ...unknown },
+    ];
+    return { verdicts: { maelstrom, strict }, problems: [] };
+  }
   const regular = trace.operations.filter(({ extra }) => !extra);
   const kinds = Object.keys(challenge.requests);
   const {
@@ -130,7 +145,7 @@ export function judge(
     );
   };
 
-  const verdicts = { maelstrom: maelstrom("Maelstrom's check"), strict: strict(challenge.strict.name) };
+  const verdicts = { maelstrom: maelstrom(MAELSTROMS_CHECK), strict: strict(challenge.strict.name) };
   return { verdicts, problems, ...(anomalies && { anomalies }) };
 }
 

@@ -122,8 +122,13 @@ export function render(explained: NamedResult, isOnePlan: boolean, previous?: Na
  * solve, unless `failureLines` has already reported that.
  */
 function headingOf(explained: NamedResult): string {
-  const { challenge, solved, verdict, passed, generated, otherWorkload, counterexamples, name } = explained;
+  const { challenge, solved, verdict, passed, generated, otherWorkload, overLimit, counterexamples, name } =
+    explained;
   if (otherWorkload !== undefined) return `${name} ${otherThanCourse(otherWorkload)}.`;
+  if (overLimit !== undefined) {
+    const solves = solved === undefined ? '' : `solves challenge ${describe(solved)}, but the next stage `;
+    return `${name} ${solves}could not be judged: ${overLimit}.`;
+  }
   const isOverlooked =
     !challenge.strict.isEveryRead && counterexamples.some(({ level }) => level === 'strict');
   const solves =
@@ -278,12 +283,13 @@ export const inShort = (explained: NamedResult): string =>
   ].join('; ');
 
 function verdictInShort(explained: NamedResult): string {
-  const { challenge, solved, verdict, inconclusive, otherWorkload } = explained;
+  const { challenge, solved, verdict, inconclusive, otherWorkload, overLimit } = explained;
   if (otherWorkload !== undefined) return otherThanCourse(otherWorkload);
   const open =
     inconclusive.length === 0 ? [] : [`${counted(inconclusive.length, 'run')} could not be judged`];
   const solves = solved === undefined ? [] : [`solves ${solved.name}`];
   if (verdict === 'right') return [...solves, ...open].join('; ');
+  if (overLimit !== undefined) return [...solves, `could not be judged: ${overLimit}`].join('; ');
   if (verdict === 'undecided') return [...solves, open[0] ?? 'could not be judged'].join('; ');
   const failure = failureOf(explained);
   const problem = (failure ? oneLineProblem(failure) : (missIn(explained) ?? '')).replaceAll(/\s+/g, ' ');
@@ -313,6 +319,7 @@ export const asJson = (explained: NamedResult) => ({
   })),
   plans: explained.passed.map(({ text }) => text),
   undecided: explained.inconclusive.map(({ plan }) => plan.text),
+  overLimit: explained.overLimit,
   measured: explained.measured && {
     problem: missIn(explained),
     messagesPerOperation: explained.measured.results.messages.serversPerOperation,

@@ -1,6 +1,7 @@
 /** Implements `g-counter-workbench replay`, which checks a node against recorded conversations (fixtures). */
-import { mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { createReadStream, mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import type { Message } from '../../common/message.ts';
 import { DecodeError } from '../../common/runtime/decode.ts';
 import { COLUMNS } from '../../common/runtime/fold.ts';
@@ -23,7 +24,7 @@ import {
 import { splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import { helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
-import { commandLine } from '../run/words.ts';
+import { commandLine, shownInFull } from '../run/words.ts';
 import { programFrom } from './program.ts';
 import { helpFlag, printHelp } from './run-options.ts';
 import { unlessStopped } from './test-command.ts';
@@ -33,6 +34,13 @@ import { unlessStopped } from './test-command.ts';
  * error that it sends at that deadline is still received.
  */
 const MESSAGE_TIMEOUT_MS = 6000;
+
+/** The maximum size of a fixture. `replay` holds all of its messages in memory, and waits for the node after each. */
+const MAX_FILE_MIB = 4;
+const MAX_FILE_BYTES = MAX_FILE_MIB * 2 ** 20;
+
+/** How many of the messages that the node could have sent are printed for a difference. */
+const EXPECTED_SHOWN = 10;
 
 const replayFlags = {
   bin: flag.custom(
@@ -65,7 +73,8 @@ export async function replayCommand(args: string[], stop: AbortSignal): Promise<
   const ours = (): string => programFrom(join(dirname(realpathSync(process.argv[1] ?? '')), 'g-counter'));
   const { bin: given } = new Settings(values).valuesOf(replayFlags);
   const bin = given ?? ours();
-  const fixtures = positionals.map((file) => ({ file, fixture: fixtureFrom(file) }));
+  const fixtures: { readonly file: string; readonly fixture: Fixture }[] = [];
+  for (const file of positionals) fixtures.push({ file, fixture: await fixtureFrom(file) });
   const logs = mkdtempSync(join(temporaryFolder(), 'g-counter-replay-'));
   // Remove the logs only when this process exits. After an interruption, the node keeps running until then.
   process.once('exit', () => rmSync(logs, { recursive: true }));
@@ -122,8 +131,9 @@ async function replayOne(file: string, fixture: Fixture, options: ConversationOp
 function print(file: string, { line, expected, actual }: Difference): void {
   console.log(`${file}:${line}: the node differs from the fixture`);
   if (expected.length === 0) console.log('  expected nothing more');
-  for (const message of expected) console.log(`  expected ${JSON.stringify(message)}`);
-  console.log(`  received ${typeof actual === 'string' ? actual : JSON.stringify(actual)}`);
+  for (const message of expected.slice(0, EXPECTED_SHOWN)) console.log(`  expected ${shownInFull(message)}`);
+  if (expected.length > EXPECTED_SHOWN) console.log(`  and ${expected.length - EXPECTED_SHOWN} more`);
+  console.log(`  received ${typeof actual === 'string' ? actual : shownInFull(actual)}`);
 }
 
 /**
@@ -157,9 +167,15 @@ async function recordOne(
 
 const complain = (text: string): void => stderrLog(`g-counter-workbench: ${text}`);
 
-function fixtureFrom(file: string): Fixture {
+async function fixtureFrom(file: string): Promise<Fixture> {
   try {
-    return parseFixture(fileText(readFileSync(file)));
+    // `end` is inclusive, so this reads one byte more than the limit, also from a pipe.
+    const bytes = await buffer(createReadStream(file, { end: MAX_FILE_BYTES }));
+    if (bytes.length > MAX_FILE_BYTES)
+      throw new UsageError(
+        `${file} is larger than the limit of ${MAX_FILE_MIB} MiB: split it into several fixtures`,
+      );
+    return parseFixture(fileText(bytes));
   } catch (error) {
     if (error instanceof DecodeError) throw new UsageError(`${file} ${error.message}`);
     if (error instanceof FixtureError) throw new UsageError(`${file} is not a fixture: ${error.message}`);

@@ -1,18 +1,20 @@
 /**
  * Judges a program on each challenge that it implements, stage by stage.
  *
- * The verdict is `undecided` in three cases:
+ * The verdict is `undecided` in four cases:
  *
  * - The program implements a Maelstrom workload that is not part of the course.
  * - No plan fails, but a plan that could fail the program gives no verdict (see policy.ts). Such a plan gets a second
  *   attempt after all other plans have finished, unless the search has given up.
  * - The program misses a latency limit while the machine is overloaded.
+ * - The program's output passes a limit of the workbench.
  */
 import { systemClock } from '../../common/runtime/system.ts';
 import type { Challenge, Check } from '../challenges/challenge.ts';
 import { counter } from '../challenges/counter/counter.ts';
 import type { CheckedRun } from '../challenges/results.ts';
 import { Interrupted } from '../hosts/host.ts';
+import { OutputLimitError } from '../hosts/output-limit.ts';
 import { isFaultFree, type Plan, planFrom } from '../run/plan.ts';
 import type { PlannedExit } from '../run/planned-run.ts';
 import { courseOptions } from '../run/workload.ts';
@@ -65,6 +67,8 @@ export interface Explained extends Findings {
   readonly measured?: CheckedRun;
   /** Set if the program implements a Maelstrom workload that is not part of the course, such as lin-kv. */
   readonly otherWorkload?: string;
+  /** Set if the program's output has passed a limit of the workbench. It names the limit. */
+  readonly overLimit?: string;
   /** Every exit of a node in a plan of any stage, whether or not it decided the verdict. `measured` has its own. */
   readonly exits?: readonly PlannedExit[];
   /** The challenges that are not judged. Only the last result of a program lists them, so that they are reported once. */
@@ -79,10 +83,17 @@ export async function explain(
   const { stages, stop, hostsOn, inRealTime = hostsOn } = task;
   const exits: PlannedExit[] = [];
   const onExit = (exit: PlannedExit): void => void exits.push(exit);
-  const known: Recognition =
-    stages === undefined
-      ? await recognise({ hostsOn, inRealTime, onExit }, stop)
-      : { kind: 'course', challenges: [stages] };
+  let known: Recognition;
+  try {
+    known =
+      stages === undefined
+        ? await recognise({ hostsOn, inRealTime, onExit }, stop)
+        : { kind: 'course', challenges: [stages] };
+  } catch (error) {
+    const explained = undecidedAfter(error, program, counter);
+    task.onJudged?.(explained);
+    return [explained];
+  }
   const all: Explained[] = [];
   const add = (result: Explained): void => {
     const isLast = known.kind === 'other' || all.length === known.challenges.length - 1;
@@ -94,6 +105,12 @@ export async function explain(
     add({ ...NOTHING, program, challenge: counter, verdict: 'undecided', otherWorkload: known.workload });
   else for (const each of known.challenges) (await byStages(program, each, { ...task, onExit })).forEach(add);
   return all;
+}
+
+/** Returns the result for a program whose output has passed a limit. Throws `error` again if it is any other error. */
+function undecidedAfter(error: unknown, program: readonly string[], challenge: Challenge): Explained {
+  if (!(error instanceof OutputLimitError)) throw error;
+  return { ...NOTHING, program, challenge, verdict: 'undecided', overLimit: error.message };
 }
 
 /**
@@ -109,7 +126,11 @@ async function byStages(
   for (const challenge of stages.toReversed()) {
     const alike = lowest && failedAlike(lowest, challenge);
     if (lowest !== undefined && alike === undefined) task.onFailed?.(lowest);
-    const explained = alike ?? (await byStage(program, challenge, task, lowest));
+    const explained =
+      alike ??
+      (await byStage(program, challenge, task, lowest).catch((error: unknown) =>
+        undecidedAfter(error, program, challenge),
+      ));
     if (explained.verdict === 'right') {
       // If the stage above is undecided, its first entry is a warning, which this stage is likely to have too.
       const counterexamples = distinct(
@@ -170,6 +191,7 @@ async function byStage(
   const settings = { program, check, stop, stage: challenge.name, keepsMessages: true };
   const measured = await simulate(courseOptions(challenge), { hostsOn: inRealTime }, settings);
   if (stop.aborted) throw new Interrupted('interrupted');
+  if (measured.trace.stopped?.kind === 'limit') throw new OutputLimitError(measured.trace.stopped.text);
   return { ...explained, measured, verdict: verdictOnLimits(measured, challenge) };
 }
 

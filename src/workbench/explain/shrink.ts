@@ -9,6 +9,7 @@
 import { systemClock } from '../../common/runtime/system.ts';
 import { isNode } from '../hosts/addresses.ts';
 import { Interrupted, type OnWait } from '../hosts/host.ts';
+import { OutputLimitError } from '../hosts/output-limit.ts';
 import { type Groups, groupsIn, isLong, planFrom, requestsIn, SLOT_MS, textOf } from '../run/plan.ts';
 import { type Attempt, attempt } from './attempt.ts';
 import { type Context, SETTLE_MS } from './context.ts';
@@ -163,7 +164,8 @@ class Shrinker {
       stop: AbortSignal.any(signals),
     };
     const result = await attempt({ level, plan }, context).catch((error: unknown) => {
-      if (!(error instanceof Interrupted)) throw error;
+      // The program has already failed, so a candidate that writes too much must not take that verdict away.
+      if (!(error instanceof Interrupted || error instanceof OutputLimitError)) throw error;
     });
     // A warning must not shrink into a different kind of warning, which is reported separately.
     const isOther =

@@ -8,6 +8,7 @@ import { type Challenge, type Level, LEVELS, type Simulate, type Summary } from 
 import { challengeOf } from '../challenges/course.ts';
 import { type CheckedRun, hasFailingKind, type Results } from '../challenges/results.ts';
 import { type Hosts, Interrupted } from '../hosts/host.ts';
+import { OutputLimitError } from '../hosts/output-limit.ts';
 import type { RunOptions } from '../run/options.ts';
 import { findCounterexamples } from './search.ts';
 import { simulate } from './simulation.ts';
@@ -91,7 +92,8 @@ export async function withSmallestRun(
       diagnoses: cause === undefined ? known : [cause, ...known],
     };
   } catch (error) {
-    if (error instanceof Interrupted) return { ...results, smallest: null };
+    if (error instanceof Interrupted || error instanceof OutputLimitError)
+      return { ...results, smallest: null };
     throw error;
   } finally {
     timer.cancel();

@@ -54,6 +54,11 @@ export interface HostEvents {
    * and is printed after the node's name.
    */
   readonly onIgnored: (text: string) => void;
+  /**
+   * The node's output has passed a limit of the workbench, so the run cannot be judged and all further output is ignored.
+   * `text` names the limit, and is printed after the node's name.
+   */
+  readonly onOverLimit: (text: string) => void;
   /** The node exited or could not be started. `text` describes this, and is printed after the node's name. */
   readonly onEnd: (text: string, exit: Exit) => void;
   /**

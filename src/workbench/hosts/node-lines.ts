@@ -6,7 +6,8 @@
  * from one node to another, so they are kept as `ExactNumber`.
  */
 import type { Body, Message } from '../../common/message.ts';
-import { isObject, MAX_DEPTH, parseFirstJson, parseJson } from '../../common/runtime/json.ts';
+import { isObject, isTooDeep, MAX_DEPTH, parseFirstJson, parseJson } from '../../common/runtime/json.ts';
+import { excerpt } from '../../common/runtime/quoting.ts';
 import type { HostEvents } from './host.ts';
 
 /** A JSON number that would not survive a round trip through a JavaScript number, such as 5.0 or a 19-digit integer. */
@@ -55,10 +56,15 @@ const TEXT_LENGTH = 500;
  * text follows the message, and `onGarbage` if the line is not a message.
  */
 export function receiveLine(line: string, { onMessage, onIgnored, onGarbage }: HostEvents): void {
+  if (isTooDeep(line)) {
+    onGarbage(`wrote a line that is nested deeper than the limit of ${MAX_DEPTH} levels`);
+    return;
+  }
   const { json, message, rest } = readLine(line);
   if (message === undefined) {
     const key = misplacedIn(json);
-    const what = key === undefined ? 'line that is not a message' : `message with ${key} outside of body`;
+    const what =
+      key === undefined ? 'line that is not a message' : `message with ${excerpt(key)} outside of body`;
     onGarbage(line.trim() === '' ? 'wrote an empty line' : `wrote a ${what}: ${line.slice(0, TEXT_LENGTH)}`);
     return;
   }
@@ -84,8 +90,7 @@ function readLine(line: string): { json?: unknown; message?: Message | undefined
 const UNUSUAL = /^\ufeff|\d[.eE]|\d{16}/;
 
 function firstDocument(line: string): { json: unknown; rest: string } {
-  // A line that may be nested too deeply also goes to the exact parser, which enforces the depth limit.
-  if (!UNUSUAL.test(line) && (line.length < MAX_DEPTH || line.split(OPENING, MAX_DEPTH).length < MAX_DEPTH)) {
+  if (!UNUSUAL.test(line)) {
     try {
       return { json: parseJson(line), rest: '' };
     } catch {
@@ -95,12 +100,7 @@ function firstDocument(line: string): { json: unknown; rest: string } {
   return parseFirstJson(CONTROL.test(line) ? line.replaceAll(STRING, escapeControls) : line, exactly);
 }
 
-const OPENING = /[[{]/;
-
-/**
- * Matches the control characters, such as tabs, that Maelstrom accepts unescaped inside strings. NUL is excluded,
- * because it marks a line that was truncated.
- */
+/** Matches the control characters, such as tabs, that Maelstrom accepts unescaped inside strings. */
 // oxlint-disable-next-line no-control-regex
 const CONTROL = /[\x01-\x1f]/;
 const STRING = /"[^"\\]*(?:\\.[^"\\]*)*"/g;

@@ -15,6 +15,7 @@ import { systemClock } from '../../common/runtime/system.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
 import { type Host, type HostEvents, StartError, type Unfinished } from './host.ts';
 import { receiveLine, toJson } from './node-lines.ts';
+import { withinLimits } from './output-limit.ts';
 import { temporaryFolder } from './files.ts';
 import { lastReason, stderrAtExit } from './stderr-reason.ts';
 
@@ -86,8 +87,9 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
     };
     child.once('close', reportEnd);
     child.once('exit', () => systemClock.after(LAST_OUTPUT_MS, reportEnd));
+    const receive = withinLimits((line) => receiveLine(line, events), events.onOverLimit);
     // Ignore output after a kill, because the node may have been in the middle of a line.
-    readLines(stdout, (line) => killed || receiveLine(line, events), ignore);
+    readLines(stdout, (line) => killed || receive(line), ignore);
     const unfinished = new UnfinishedLine();
     stdout.on('data', (text) => unfinished.append(String(text)));
     if (child.stderr !== null) {

@@ -31,40 +31,52 @@ const GIVEN_UP = new Set<unknown>([0, 11, 13]);
 
 /** Tracks the requests that have no reply yet, both those that the node sent and those that it received. */
 export class OpenRequests {
-  readonly #open = new Map<string, Message>();
+  readonly #nodeId: string;
+  /** The open requests that the node has sent, by `requestKey`. */
+  readonly #sent = new Map<string, Message>();
+  /** The keys of the open requests that the node has received. */
+  readonly #received = new Set<string>();
   /**
    * The keys of the requests that have a reply. They are remembered because a reply from the fixture may be delivered
    * before we have read the node's request, and that request must not then count as open.
    */
   readonly #answered = new Set<string>();
 
+  constructor(nodeId: string) {
+    this.#nodeId = nodeId;
+  }
+
   add(message: Message): void {
     const key = requestKey(message);
     if (isReply(message)) {
-      this.#answered.add(repliedKey(message));
-      this.#open.delete(repliedKey(message));
+      const answered = repliedKey(message);
+      this.#answered.add(answered);
+      this.#sent.delete(answered);
+      this.#received.delete(answered);
     } else if (isMessageId(message.body['msg_id']) && !this.#answered.has(key)) {
-      this.#open.set(key, message);
+      if (message.src === this.#nodeId) this.#sent.set(key, message);
+      else this.#received.add(key);
     }
   }
 
+  /** Whether the node has received this request, and has not answered it. */
   has(request: Message): boolean {
-    return this.#open.has(requestKey(request));
+    return this.#received.has(requestKey(request));
   }
 
   /** Whether a reply is due from the node: it has a request to answer, and is not waiting for a reply itself. */
-  areDueFrom(nodeId: string): boolean {
-    return this.#open.size > 0 && [...this.#open.values()].every(({ src }) => src !== nodeId);
+  get isReplyDue(): boolean {
+    return this.#received.size > 0 && this.#sent.size === 0;
   }
 
-  /** Whether `message` is a retry of an open request, which means that it differs at most in its `msg_id`. */
+  /** Whether `message` is a retry of an open request of the node, which means that it differs at most in its `msg_id`. */
   isRepeatedBy(message: Message): boolean {
-    return [...this.#open.values()].some((request) => matches(request, message));
+    return [...this.#sent.values()].some((request) => matches(request, message));
   }
 
   /** Whether `message` answers an open request with one of the error codes in `GIVEN_UP`. */
   isGivenUpBy(message: Message): boolean {
-    return GIVEN_UP.has(message.body['code']) && this.#open.has(repliedKey(message));
+    return GIVEN_UP.has(message.body['code']) && this.#received.has(repliedKey(message));
   }
 }
 
@@ -80,7 +92,7 @@ const LAST_WORK_MS = 100;
  */
 export class Conversation {
   /** The requests that have no reply yet. The caller must add each message that it delivers or reads. */
-  readonly open = new OpenRequests();
+  readonly open: OpenRequests;
   /** Whether the node exited with an error after its stdin was closed. */
   hasFailed = false;
   /** Whether the node answered an open request with a timeout or a similar error after the end of the fixture. */
@@ -95,11 +107,13 @@ export class Conversation {
   #hasEnded = false;
 
   constructor(nodeId: string, options: ConversationOptions) {
+    this.open = new OpenRequests(nodeId);
     this.#options = options;
     this.#host = options.startHost(nodeId, {
       onMessage: (message) => this.#put(message),
       onGarbage: (text) => this.#put(`the node ${text}`),
       onIgnored: (text) => this.#put(`the node ${text}`),
+      onOverLimit: (text) => this.#put(`the node ${text}`),
       onEnd: (text, { status }) => {
         this.#hasEnded = true;
         if (!this.#inputHasEnded) this.#put(`the node ${text}`);

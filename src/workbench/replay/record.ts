@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Body, type Message, isMessageId } from '../../common/message.ts';
 import { isObject } from '../../common/runtime/json.ts';
+import { listIn } from '../facts/messages.ts';
 import {
   Conversation,
   type ConversationOptions,
@@ -23,18 +24,16 @@ export async function record(fixture: Fixture, options: ConversationOptions): Pr
   // replies. The second run waits for the replies that came at the end of the first, to record them in the right place.
   const second = await listen(fixture, options, first.at(-1) ?? []);
   if (!Array.isArray(second)) return second;
-  const others = first.flat();
-  const open = new OpenRequests();
+  const others = new Map<string, Message[]>();
+  for (const message of first.flat()) listIn(others, roleOf(message)).push(message);
+  const open = new OpenRequests(fixture.nodeId);
   const repliedTo = fixture.lines.map(({ message }) => message.body['in_reply_to']).filter(isMessageId);
-  let lastId = Math.max(0, ...repliedTo);
+  let lastId = repliedTo.reduce((largest, id) => Math.max(largest, id), 0);
   const lines = fixture.text.trimEnd().split(/\r?\n/);
   for (const [index, { number, message }] of fixture.lines.entries()) {
     open.add(message);
     for (const { src, dest, body } of second[index] ?? []) {
-      const isAlike = (other: Message): boolean =>
-        other.dest === dest && ['type', 'in_reply_to'].every((key) => other.body[key] === body[key]);
-      const match = others.findIndex(isAlike);
-      const [other] = match === -1 ? [] : others.splice(match, 1);
+      const other = others.get(roleOf({ src, dest, body }))?.shift();
       if (other === undefined) continue;
       const common = commonOf(body, other.body);
       // The `msg_id` differed between the runs, so no reply in the fixture can refer to it. Assign an unused id.
@@ -47,6 +46,9 @@ export async function record(fixture: Fixture, options: ConversationOptions): Pr
   }
   return `${lines.join('\n')}\n`;
 }
+
+/** Returns a text that is the same for the messages that correspond to each other in two runs. */
+const roleOf = ({ dest, body }: Message): string => JSON.stringify([dest, body['type'], body['in_reply_to']]);
 
 /** Merges two message bodies, replacing each value that differs with `"*"`. */
 const commonOf = (one: Body, other: Body): Record<string, unknown> =>
@@ -73,6 +75,7 @@ async function listen(
   const conversation = new Conversation(nodeId, options);
   const { open } = conversation;
   const sent: Message[][] = [];
+  const awaitedKeys = new Set(awaited.map(repliedKey));
   let isSilent = false;
   try {
     for (const { number, message } of lines) {
@@ -80,8 +83,8 @@ async function listen(
       sent.push(reaction);
       conversation.deliver(message);
       open.add(message);
-      const isAwaited = awaited.some((reply) => repliedKey(reply) === requestKey(message));
-      const isDue = (): boolean => open.areDueFrom(nodeId) || (isAwaited && open.has(message));
+      const isAwaited = awaitedKeys.has(requestKey(message));
+      const isDue = (): boolean => open.isReplyDue || (isAwaited && open.has(message));
       const untilMs = conversation.deadlineMs();
       while (!isSilent && isDue()) {
         const event = await conversation.next(untilMs);

@@ -7,7 +7,7 @@
  * The node may send the messages that are expected between two deliveries in any order. It may also choose its own
  * `msg_id`s: the replies in the fixture are rewritten to refer to them. `"*"` in an expected message matches anything.
  */
-import { decodeMessage, type Message } from '../../common/message.ts';
+import { decodeMessage, isBlankOrComment, type Message } from '../../common/message.ts';
 import { Conversation, type ConversationOptions, isReply, matches } from './conversation.ts';
 
 interface Line {
@@ -37,10 +37,9 @@ export interface Difference {
 export function parseFixture(text: string): Fixture {
   const lines: Line[] = [];
   for (const [index, line] of text.split('\n').entries()) {
-    if (/^\s*(?:#|$)/.test(line)) continue;
+    if (isBlankOrComment(line)) continue;
     const message = decodeMessage(line);
-    if (message === undefined)
-      throw new FixtureError(`line ${index + 1} is not a JSON message with src, dest and body`);
+    if (typeof message === 'string') throw new FixtureError(`line ${index + 1}: ${message}`);
     lines.push({ number: index + 1, message });
   }
   const init = lines[0]?.message.body;

@@ -16,6 +16,7 @@ import {
   writeFileSync,
   type WriteStream,
 } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { finished } from 'node:stream/promises';
@@ -30,6 +31,10 @@ import { report } from './report.ts';
 import { diagramWindow, type TimeWindow } from './view.ts';
 
 const MESSAGES = 'messages.jsonl';
+const HISTORY = 'history.jsonl';
+
+/** Lines are collected until they have this many characters, and then written together. */
+const BATCH_CHARS = 2 ** 16;
 
 /**
  * Thrown if a file of a run cannot be written, for example to a full disk. The message names the file and the reason.
@@ -85,7 +90,7 @@ export class RunDirectory {
     const type = String(body['type']);
     this.#messageTypes[type] = (this.#messageTypes[type] ?? 0) + 1;
     this.#unwritten += `${toJson({ id, src, dest, sentMs, receivedMs: receivedMs ?? null, body })}\n`;
-    if (this.#unwritten.length < 2 ** 16) return;
+    if (this.#unwritten.length < BATCH_CHARS) return;
     this.#messages.write(this.#unwritten);
     this.#unwritten = '';
   }
@@ -100,7 +105,9 @@ export class RunDirectory {
   ): Promise<RecordingError | undefined> {
     const { operations } = trace;
     this.#write('results.json', `${JSON.stringify(results, undefined, 2)}\n`);
-    this.#write('history.jsonl', historyLines(operations));
+    await writeFile(this.#file(HISTORY), historyOf(operations)).catch((error: unknown) =>
+      this.#fail(HISTORY, error),
+    );
     this.#messages.end(this.#unwritten);
     // The stream's error handler has already stored any error in `#failure`.
     await finished(this.#messages).catch(() => {});
@@ -162,23 +169,31 @@ function deliveryWithin({ fromMs, toMs }: TimeWindow, line: string): Delivery | 
     /"id":(\d+),.*?"sentMs":([\d.e+-]+),"receivedMs":([\d.e+-]+|null)/.exec(line) ?? [];
   const sentMs = Number(sent);
   const receivedMs = received === 'null' ? undefined : Number(received);
-  const message = (receivedMs ?? sentMs) >= fromMs && sentMs <= toMs ? decodeMessage(line) : undefined;
-  return message && { id: Number(id), message, sentMs, receivedMs };
+  const isWithin = (receivedMs ?? sentMs) >= fromMs && sentMs <= toMs;
+  const message = isWithin ? decodeMessage(line) : undefined;
+  return typeof message === 'object' ? { id: Number(id), message, sentMs, receivedMs } : undefined;
 }
 
 /**
  * Formats operations as the lines of a Jepsen history, with one event when an operation is invoked and another when it
- * completes. The events are renumbered so that their indexes are consecutive from 0.
+ * completes. The events are renumbered so that their indexes are consecutive from 0. The lines come in batches, because a
+ * whole history can be too long for one string.
  */
-function historyLines(operations: readonly Operation[]): string {
-  return operations
+function* historyOf(operations: readonly Operation[]): Generator<string> {
+  const events = operations
     .flatMap((operation) => [
       event(operation, operation.invoked, 'invoke'),
       event(operation, operation.completed, operation.outcome),
     ])
-    .toSorted((a, b) => a.index - b.index)
-    .map((line, index) => `${toJson({ ...line, index })}\n`)
-    .join('');
+    .toSorted((a, b) => a.index - b.index);
+  let batch = '';
+  for (const [index, each] of events.entries()) {
+    batch += `${toJson({ ...each, index })}\n`;
+    if (batch.length < BATCH_CHARS) continue;
+    yield batch;
+    batch = '';
+  }
+  yield batch;
 }
 
 function event(operation: Operation, { index, timeMs }: Moment, type: Operation['outcome'] | 'invoke') {

@@ -9,8 +9,9 @@ import type { Clock } from '../../common/runtime/clock.ts';
 import type { Network } from '../../common/sim/network.ts';
 import { isDefinite } from '../../common/error-codes.ts';
 import { Rpc } from '../../node/rpc.ts';
-import { isInteger, toJson } from '../hosts/node-lines.ts';
+import { isInteger } from '../hosts/node-lines.ts';
 import type { Completion, Stop } from './trace.ts';
+import { shown, shownInFull } from './words.ts';
 
 /** How long a client waits for the reply to an operation, as in Maelstrom. */
 export const CLIENT_TIMEOUT_MS = 5000;
@@ -100,12 +101,12 @@ function completionOf(reply: Body, type: string, expected: ExpectedReply): Compl
   const { returns, isRead, crashesOnFailure } = expected;
   if (reply['type'] === 'error') {
     const outcome = isRead || isDefinite(reply['code']) ? 'fail' : 'info';
-    return { outcome, error: JSON.stringify(reply), failure: { kind: 'error', reply } };
+    return { outcome, error: shownInFull(reply), failure: { kind: 'error', reply } };
   }
   const value = returns?.valueOf(reply[returns.name]);
   const flaw = flawOf(reply, type, returns, value);
   if (flaw === undefined) return { outcome: 'ok', value };
-  const error = `replied with ${toJson(reply)}; ${flaw}`;
+  const error = `replied with ${shownInFull(reply)}; ${flaw}`;
   // Maelstrom records a malformed reply as `info`. A counter's read stays `fail`, like all its other failures.
   return { outcome: isRead && crashesOnFailure ? 'fail' : 'info', error, failure: { kind: 'malformed' } };
 }
@@ -129,6 +130,6 @@ function flawOf(reply: Body, type: string, returns: Field | undefined, value: un
   if (reply['msg_id'] !== undefined && !isInteger(reply['msg_id']))
     return 'its msg_id must be a whole number';
   for (const key in reply)
-    if (!COMMON.has(key) && key !== returns?.name) return `${type} has no field ${key}`;
+    if (!COMMON.has(key) && key !== returns?.name) return `${type} has no field ${shown(key)}`;
   return undefined;
 }

@@ -12,9 +12,9 @@ import type { NodeControl } from '../../common/sim/faults/fault.ts';
 import { isClient, type Network } from '../../common/sim/network.ts';
 import { Gate } from '../../common/sim/process-clock.ts';
 import { type Exit, type Host, INIT_TIMEOUT_MS, type StartHost } from '../hosts/host.ts';
-import { toJson } from '../hosts/node-lines.ts';
 import { CLIENT_TIMEOUT_MS } from './client.ts';
 import type { ExitStop, Output, ProtocolProblem, Stop } from './trace.ts';
+import { shown, shownInFull } from './words.ts';
 
 const INIT_ID = 1;
 /**
@@ -48,7 +48,7 @@ interface NodesOptions {
   readonly lastFaultMs?: () => number;
   /** Called when a node violates the protocol in a way that does not end a run in Maelstrom. */
   readonly onProtocolProblem?: ((problem: ProtocolProblem) => void) | undefined;
-  /** Called when the run cannot continue, because a node has exited, has not accepted `init` or floods the network. */
+  /** Called when the run cannot continue, because a node has exited, has not accepted `init` or writes too much. */
   readonly onStop: (stop: Stop) => void;
   /** Called once for each node that exits by itself, even if that is not the reason why the run ends. */
   readonly onExit?: (exit: ExitStop) => void;
@@ -152,6 +152,7 @@ export class Nodes implements NodeControl {
           this.#report(nodeId, incarnation, { kind: 'line', text, silenced: false });
         incarnation.hasIgnoredText = true;
       },
+      onOverLimit: (text) => onStop({ kind: 'limit', text: `${nodeId} ${text}` }),
       onEnd: (text, exit) => {
         incarnation.silenced = true;
         onStop(recordExit(text, exit));
@@ -236,14 +237,14 @@ export class Nodes implements NodeControl {
     const exists = (name: string): boolean => network.has(name) || nodeIds.includes(name);
     if (src !== nodeId) {
       const isEarly = src === '' && !incarnation.hasAnsweredInit && dest !== incarnation.initialiser;
-      const name = src === '' ? 'without src' : `as ${src}`;
-      const text = `sent a message ${name}${isEarly ? ' before it had answered init' : ''}: ${toJson(message)}`;
+      const name = src === '' ? 'without src' : `as ${shown(src)}`;
+      const text = `sent a message ${name}${isEarly ? ' before it had answered init' : ''}: ${shownInFull(message)}`;
       this.#report(nodeId, incarnation, { kind: isEarly ? 'early' : 'source', text, silenced: !exists(src) });
       if (incarnation.silenced) return;
     }
     const isThere = exists(dest);
     if (incarnation.hasAnsweredInit && dest === incarnation.initialiser) {
-      const text = `answered init a second time: ${toJson(message)}`;
+      const text = `answered init a second time: ${shownInFull(message)}`;
       if (lateRepliesSilence) this.#report(nodeId, incarnation, { kind: 'init', text, silenced: !isThere });
       return;
     }
@@ -252,7 +253,7 @@ export class Nodes implements NodeControl {
     if (leftMs !== undefined) {
       this.#replyLate(nodeId, incarnation, message, leftMs, !isThere);
     } else if (!isThere) {
-      const text = `sent a message to ${dest}, which does not exist: ${toJson(message)}`;
+      const text = `sent a message to ${shown(dest)}, which does not exist: ${shownInFull(message)}`;
       this.#report(nodeId, incarnation, { kind: 'destination', dest, text, silenced: true });
     }
   }
@@ -277,7 +278,7 @@ export class Nodes implements NodeControl {
     const hasMs = Math.max(incarnation.resumedMs, incarnation.askedMs.get(dest) ?? -Infinity);
     if (clock.nowMs() - hasMs < CLIENT_TIMEOUT_MS) return;
     const lateMs = Math.ceil(clock.nowMs() - leftMs);
-    const text = `replied ${lateMs} ms after ${dest} had ${hasGone ? 'gone' : 'given up'}: ${toJson(message)}`;
+    const text = `replied ${lateMs} ms after ${dest} had ${hasGone ? 'gone' : 'given up'}: ${shownInFull(message)}`;
     this.#report(nodeId, incarnation, { kind: 'late', text, silenced: hasGone });
   }
 
@@ -327,7 +328,7 @@ export class Nodes implements NodeControl {
       network.attach(initialiser, ({ body }) => {
         if (body['in_reply_to'] !== INIT_ID) return;
         if (body['type'] !== 'init_ok') {
-          fail(`answered init with ${toJson(body)} instead of init_ok`, body);
+          fail(`answered init with ${shownInFull(body)} instead of init_ok`, body);
           return;
         }
         incarnation.hasAnsweredInit = true;

@@ -19,6 +19,7 @@ import {
   type OnWait,
   type Timers,
 } from '../hosts/host.ts';
+import { OutputLimitError } from '../hosts/output-limit.ts';
 import { Client, isCrash } from './client.ts';
 import { Load } from './load.ts';
 import { Nodes } from './nodes.ts';
@@ -148,12 +149,13 @@ export interface PlanOptions {
 }
 
 /**
- * Runs a plan and resolves with its trace. Rejects with NeverIdle if a program in lockstep never becomes idle, and with
- * Interrupted if `stop` is aborted.
+ * Runs a plan and resolves with its trace. Rejects with NeverIdle if a program in lockstep never becomes idle, with
+ * OutputLimitError if the program writes too much, and with Interrupted if `stop` is aborted.
  */
 export async function runPlan(plan: Plan, options: PlanOptions): Promise<PlanTrace> {
   const trace = options.stop?.aborted ? undefined : await new PlannedRun(plan, options).execute();
   if (trace === undefined || trace.stopped?.kind === 'interrupted') throw new Interrupted('interrupted');
+  if (trace.stopped?.kind === 'limit') throw new OutputLimitError(trace.stopped.text);
   return trace;
 }
 

@@ -29,6 +29,8 @@ export type Stop = { readonly text: string } & (
   | { readonly kind: 'refusal'; readonly node: string; readonly reply: Body | undefined }
   /** A node violated the protocol so badly that the run cannot continue. */
   | { readonly kind: 'protocol' }
+  /** The output of the nodes passed a limit of the workbench. That is not a mistake of the program. */
+  | { readonly kind: 'limit' }
   | { readonly kind: 'interrupted' }
 );
 

@@ -57,7 +57,7 @@ export class NodeProcess extends Program {
 
 export function messageFrom(line: string): Message {
   const message = decodeMessage(line);
-  if (message === undefined) throw new Error(`not a message: ${line}`);
+  if (typeof message === 'string') throw new Error(`not a message: ${line}`);
   return message;
 }
 

@@ -1,8 +1,10 @@
 /** If the final polls of a log time out, the advice is about those polls, and not about how `send` stores messages. */
 import { describe, expect, test } from 'vitest';
 import { pause } from '../../../src/common/runtime/clock.ts';
+import { challengeNamed } from '../../../src/workbench/challenges/course.ts';
 import type { HostsOn } from '../../../src/workbench/hosts/host.ts';
 import { foundIn, foundOn } from './first-counterexample.ts';
+import { poll, traceOf } from './histories.ts';
 import { hosted, log, type Node, type Ports, wholeRun } from './nodes.ts';
 
 /**
@@ -101,5 +103,13 @@ describe('if a node only answers its first poll, explain names', () => {
       id: 'error-on-stderr',
       remedy: expect.stringContaining('If that error is expected: Look for a poll that waits forever'),
     });
+  });
+});
+
+test('a poll continues after a reply with more entries than a function can have arguments', () => {
+  const entries = Array.from({ length: 300_000 }, (_, offset) => [offset, offset]);
+  const { operations } = traceOf([poll(0, entries)]);
+  expect(challengeNamed('5a')?.requests['poll']?.fields([], 0, operations, 'n0')).toEqual({
+    offsets: { 1: 300_000 },
   });
 });

@@ -173,6 +173,7 @@ while lines := os.read(0, 9999).count(10): print(json.dumps({"src": "n0", "dest"
         if (found.push(Number(body['lines'])) === 2 || body['lines'] === 2) resolve(host.kill());
       },
       onGarbage: reject,
+      onOverLimit: reject,
       onIgnored: reject,
       onEnd: reject,
     });
@@ -193,7 +194,7 @@ test.runIf(canSeeThreads)(
     const { hostsOn } = programHosts(['/bin/sh', '-c', launcher, inMemory, pid], process.env);
     const { startHost, takeTurn } = hostsOn(new VirtualClock());
     const onMessage = vi.fn<HostEvents['onMessage']>();
-    const host = startHost('n0', { onMessage, onGarbage() {}, onIgnored() {}, onEnd() {} });
+    const host = startHost('n0', { onMessage, onGarbage() {}, onOverLimit() {}, onIgnored() {}, onEnd() {} });
     onTestFinished(async () => void (await Promise.all([host.kill(), takeTurn?.()])));
     host.deliver({ src: 'c0', dest: 'n0', body: { type: 'init', msg_id: 1 } });
     const startedMs = machineMs();
@@ -301,6 +302,7 @@ test.skipIf(!canSeeThreads)(
     const host = startHost('n0', {
       onMessage: ignore,
       onGarbage: ignore,
+      onOverLimit: ignore,
       onIgnored: ignore,
       onEnd: ignore,
       onEndSeen: (text) => ends.push(text),

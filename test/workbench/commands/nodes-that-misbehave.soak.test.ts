@@ -125,7 +125,13 @@ test.concurrent('the first message is delivered only after a delay from the star
   const sinceMs = systemClock.nowMs();
   const none = (): void => {};
   await new Promise<void>((done) => {
-    const events = { onMessage: () => done(), onIgnored: none, onGarbage: none, onEnd: none };
+    const events = {
+      onMessage: () => done(),
+      onIgnored: none,
+      onGarbage: none,
+      onOverLimit: none,
+      onEnd: none,
+    };
     startHost('n0', events).deliver({ src: 'c0', dest: 'n0', body: {} });
   });
   expect(systemClock.nowMs() - sinceMs).toBeGreaterThanOrEqual(299);

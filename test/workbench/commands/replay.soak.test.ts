@@ -68,6 +68,33 @@ test('a fixture may be in UTF-8 or UTF-16 with a byte order mark, but a fixture 
   );
 });
 
+test('replay accepts a fixture of 4 MiB, and refuses a larger file without reading all of it', async () => {
+  const file = join(workbenches.path, 'large.jsonl');
+  const bytes = Buffer.alloc(4 * 2 ** 20, ' ');
+  readFileSync(fixture('challenge.jsonl')).copy(bytes);
+  writeFileSync(file, bytes);
+  expect((await workbenches.run(['replay', file, '--', '--store', 'memory'])).status).toBe(0);
+  writeFileSync(file, ' ', { flag: 'a' });
+  for (const name of [file, '/dev/zero']) {
+    expect(await workbenches.run(['replay', name])).toEqual({
+      status: 2,
+      stdout: '',
+      stderr: `g-counter-workbench: ${name} is larger than the limit of 4 MiB: split it into several fixtures; see --help\n`,
+    });
+  }
+});
+
+test('a difference shows only a short piece of a long message', async () => {
+  const file = join(workbenches.path, 'long.jsonl');
+  writeFileSync(
+    file,
+    readFileSync(fixture('challenge.jsonl'), 'utf8').replace('1234', `"${'x'.repeat(9999)}"`),
+  );
+  const { status, stdout } = await workbenches.run(['replay', file, '--', '--store', 'memory']);
+  expect(status).toBe(1);
+  expect(stdout).toMatch(/"value":"x{1,200}…x{1,200}"/);
+});
+
 test('the first difference from the fixture is printed with its line number', async () => {
   const changed = join(workbenches.path, 'changed.jsonl');
   writeFileSync(changed, readFileSync(fixture('challenge.jsonl'), 'utf8').replace('1234', '1235'));
@@ -103,7 +130,7 @@ test('a node with a planted bug fails the fixture, with exit status 1', async ()
 
 test.each([
   ['', 'the first message must be an init with a node_id'],
-  ['{"src":"c1"}', 'line 1 is not a JSON message with src, dest and body'],
+  ['{"src":"c1"}', 'line 1: a message needs the strings "src" and "dest" and the object "body"'],
 ])('a file that contains %j is refused as not a fixture, with exit status 2', async (text, complaint) => {
   const file = join(workbenches.path, 'bad.jsonl');
   writeFileSync(file, text);

@@ -10,6 +10,7 @@ function received(line: string): { readonly message?: string; readonly said?: st
     onMessage: (message) => (all.message = toJson(message)),
     onIgnored: say,
     onGarbage: say,
+    onOverLimit: say,
     onEnd: say,
   });
   return all;
@@ -52,11 +53,16 @@ test.each([
   ['no destination', '{"src":"n0","body":{}}'],
   ['a source that is a number', '{"src":1,"dest":"n1","body":{}}'],
   ['a type that is an object', withBody('{"type":{"toString":1}}')],
-  ['a body that is nested too deeply', withBody(`{"a":${'['.repeat(2000)}${']'.repeat(2000)}}`)],
   ['a body that is a number', withBody('5.0')],
   ['a body that is text', withBody('"hi"')],
 ])('a line with %s is reported as not a message', (_, line) => {
   expect(received(line)).toEqual({ said: `wrote a line that is not a message: ${line.slice(0, 500)}` });
+});
+
+test('a line that is nested too deeply is reported with the limit', () => {
+  expect(received(withBody(`{"a":${'['.repeat(999)}${']'.repeat(999)}}`))).toEqual({
+    said: 'wrote a line that is nested deeper than the limit of 1000 levels',
+  });
 });
 
 test.each(['', '\r', ' \t'])('the line %j is reported as an empty line', (line) => {

@@ -19,7 +19,13 @@ function setUp() {
   };
   const run = (names: readonly string[], priority?: number) => {
     const start = queue.forRun(startProcess, priority);
-    const events = { onMessage: ignore, onGarbage: ignore, onIgnored: ignore, onEnd: ignore };
+    const events = {
+      onMessage: ignore,
+      onGarbage: ignore,
+      onOverLimit: ignore,
+      onIgnored: ignore,
+      onEnd: ignore,
+    };
     return names.map((name) => start(name, events));
   };
   const answer = (...names: string[]): void => names.forEach((name) => spawned.get(name)?.onMessage(message));

@@ -27,7 +27,13 @@ async function started(copies: number, line: string) {
       new Promise<number>((resolve, reject) => {
         const fromMs = systemClock.nowMs();
         const onMessage = (): void => resolve(systemClock.nowMs() - fromMs);
-        const host = startHost(node, { onMessage, onGarbage: reject, onIgnored: reject, onEnd: reject });
+        const host = startHost(node, {
+          onMessage,
+          onGarbage: reject,
+          onOverLimit: reject,
+          onIgnored: reject,
+          onEnd: reject,
+        });
         onTestFinished(() => host.kill());
       }),
   );
@@ -55,7 +61,7 @@ test('no more processes start at a time than there are cores, across runs in loc
   const initOk = '{"src":"n0","dest":"c1","body":{"type":"init_ok"}}';
   const script = `printf + >> "$0"; sleep 0.2; printf - >> "$0"; echo '${initOk}'; read -r _`;
   const { hostsOn, inRealTime } = programHosts(['/bin/sh', '-c', script, log], process.env);
-  const events = { onMessage() {}, onGarbage() {}, onIgnored() {}, onEnd() {} };
+  const events = { onMessage() {}, onGarbage() {}, onOverLimit() {}, onIgnored() {}, onEnd() {} };
   for (let run = 0; run < 2 * limit; run++) {
     const { startHost, takeTurn } = (run % 2 === 0 ? hostsOn : inRealTime)(new VirtualClock());
     const host = startHost('n0', events);

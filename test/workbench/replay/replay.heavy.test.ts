@@ -28,19 +28,21 @@ test('comments and empty lines in a fixture are skipped, and messages keep their
 });
 
 test.each([
-  [
-    'a # after a message on the same line',
-    `${init} # why`,
-    'line 1 is not a JSON message with src, dest and body',
-  ],
+  ['a # after a message on the same line', `${init} # why`, /^line 1: .*write one JSON message per line/],
   [
     'a line that is neither a message nor a comment',
     `# so\n${init}\nwhy`,
-    'line 3 is not a JSON message with src, dest and body',
+    /^line 3: .*write one JSON message per line/,
   ],
-  ['only comments', '# so', 'the first message must be an init with a node_id'],
+  [
+    'a line that is nested too deeply',
+    `${init}\n${'['.repeat(1001)}`,
+    /^line 2: .*the limit of 1000 levels$/,
+  ],
+  ['only comments', '# so', /^the first message must be an init with a node_id$/],
 ])('a fixture with %s is rejected, with an error that says why', (_, text, complaint) => {
-  expect(() => parseFixture(text)).toThrow(new FixtureError(complaint));
+  expect(() => parseFixture(text)).toThrow(FixtureError);
+  expect(() => parseFixture(text)).toThrow(complaint);
 });
 
 const add = '{"src":"c1","dest":"n1","body":{"type":"add","delta":1,"msg_id":2}}';
@@ -72,7 +74,7 @@ async function replayTo(lines: readonly string[], ...nodes: readonly Behaviour[]
       freeMs = Math.max(freeMs, clock.nowMs()) + (node?.stepMs ?? 1);
       const message = decodeMessage(step);
       clock.after(freeMs - clock.nowMs(), () =>
-        message === undefined
+        typeof message === 'string'
           ? onEnd(step, { status: step === 'exits with status 0' ? 0 : 1, stderr: [] })
           : onMessage(message),
       );

@@ -159,7 +159,7 @@ test.each([
   let body = {};
   const onMessage = (message: Message): void => void (body = message.body);
   const line = `{"src":"n0","dest":"c0","body":${reply}}`;
-  receiveLine(line, { onMessage, onIgnored: none, onGarbage: none, onEnd: none });
+  receiveLine(line, { onMessage, onIgnored: none, onGarbage: none, onOverLimit: none, onEnd: none });
   const { trace } = await conduct(
     { ...calm, timeLimitMs: 1000 },
     () => 0,

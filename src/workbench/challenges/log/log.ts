@@ -166,12 +166,10 @@ export const log: readonly Challenge[] = [
 ];
 
 const nextOf = (before: readonly Operation[], key: string, node: string): number =>
-  Math.max(
-    0,
-    ...succeeded(before, 'poll')
-      .filter((poll) => poll.node === node)
-      .flatMap((poll) => entriesOf(poll, key).map(([at]) => at + 1)),
-  );
+  succeeded(before, 'poll')
+    .filter((poll) => poll.node === node)
+    .flatMap((poll) => entriesOf(poll, key))
+    .reduce((next, [at]) => Math.max(next, at + 1), 0);
 
 const REFUSED = errorCodes['precondition-failed'].code;
 /** The table of messages has a row for this many of the most frequent kinds, and one more row for all others. */
