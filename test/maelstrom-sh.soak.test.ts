@@ -45,6 +45,7 @@ function script(env: Record<string, string>, ...args: string[]): SpawnSyncReturn
 
 test("passes its arguments unchanged to the program in MAELSTROM, and exits with that program's status", () => {
   const args = ['test', '-w', 'g-counter', '--bin', 'a path', '--time-limit', '10', '--', '', '*'];
+  launcher('a path');
   const { status, stdout } = script({ MAELSTROM: launcher('maelstrom') }, ...args);
   expect(stdout).toBe(
     `engine: Maelstrom (selected by MAELSTROM)\n${args.map((argument) => `<${argument}>\n`).join('')}`,
@@ -55,7 +56,7 @@ test("passes its arguments unchanged to the program in MAELSTROM, and exits with
 test('runs the standard g-counter challenge if it gets no arguments', () => {
   const { stdout } = script({ MAELSTROM: launcher('maelstrom') });
   expect(stdout.replaceAll(/[<>]/g, '').split('\n').slice(1).join(' ').trim()).toBe(
-    'test -w g-counter --bin bin/g-counter --node-count 3 --rate 100 --time-limit 20 --nemesis partition',
+    `test -w g-counter --bin ${realpathSync('bin/g-counter')} --node-count 3 --rate 100 --time-limit 20 --nemesis partition`,
   );
 });
 
@@ -136,17 +137,9 @@ function offline(): string {
   return folder;
 }
 
-/** Returns a folder with mocks of the programs that Maelstrom needs, so that the script does not warn about them. */
-function tools(): string {
-  const folder = join(directory, 'tools');
-  mkdirSync(folder, { recursive: true });
-  for (const name of ['java', 'gnuplot', 'git'])
-    writeFileSync(join(folder, name), '#!/bin/sh\n', { mode: 0o755 });
-  return folder;
-}
-
+/** Matches the arguments of the default test. The path of the node is only relative if the caller is in the checkout. */
 const CHALLENGE =
-  'test -w g-counter --bin bin/g-counter --node-count 3 --rate 100 --time-limit 20 --nemesis partition --check strict';
+  /^test -w g-counter --bin (?:\/.+\/)?bin\/g-counter --node-count 3 --rate 100 --time-limit 20 --nemesis partition --check strict$/;
 
 describe('with the workbench as its engine', () => {
   let ready: string;
@@ -155,7 +148,7 @@ describe('with the workbench as its engine', () => {
   });
 
   test('runs the standard challenge with --check strict if it gets no arguments', () => {
-    expect(onWorkbench(join(ready, 'maelstrom.sh')).said).toBe(CHALLENGE);
+    expect(onWorkbench(join(ready, 'maelstrom.sh')).said).toMatch(CHALLENGE);
   });
 
   test('passes its arguments on unchanged', () => {
@@ -163,12 +156,6 @@ describe('with the workbench as its engine', () => {
     expect(onWorkbench(join(ready, 'maelstrom.sh'), args).said).toBe(args.join(' '));
   });
 });
-
-/** Shell commands that run the script, which is `"$0"`, with a stderr to which it cannot write. */
-const UNUSABLE_STDERR = [
-  ['closed', '"$0" 2>&-'],
-  ['a pipe without a reader', 'mkfifo pipe; exec 3<>pipe 2>pipe 3<&-; "$0"'],
-];
 
 describe('when it is called from outside its checkout', () => {
   let stranger: string;
@@ -189,7 +176,7 @@ describe('when it is called from outside its checkout', () => {
   test.each(['absolute', 'links/relative', 'twice', 'folder/maelstrom.sh', 'deep/er/links/relative'])(
     'finds its own checkout through the symbolic link %s',
     (link) => {
-      expect(onWorkbench(join(stranger, link)).said).toBe(CHALLENGE);
+      expect(onWorkbench(join(stranger, link)).said).toMatch(CHALLENGE);
     },
   );
 
@@ -201,10 +188,10 @@ describe('when it is called from outside its checkout', () => {
       renameSync(project('plain'), join(folder, name));
       symlinkSync(`../${name}/maelstrom.sh`, join(folder, `links ${name}`, 'link'));
       symlinkSync(`odd/links ${name}/link`, join(directory, 'odd-link'));
-      expect(onWorkbench(join(directory, 'odd-link')).said).toBe(CHALLENGE);
+      expect(onWorkbench(join(directory, 'odd-link')).said).toMatch(CHALLENGE);
       rmSync(join(directory, 'odd-link'));
-      expect(onWorkbench(`./${name}/maelstrom.sh`, [], {}, folder).said).toBe(CHALLENGE);
-      expect(onWorkbench('sh', ['maelstrom.sh'], {}, join(folder, name)).said).toBe(CHALLENGE);
+      expect(onWorkbench(`./${name}/maelstrom.sh`, [], {}, folder).said).toMatch(CHALLENGE);
+      expect(onWorkbench('sh', ['maelstrom.sh'], {}, join(folder, name)).said).toMatch(CHALLENGE);
     },
   );
 
@@ -231,128 +218,54 @@ describe('when it is called from outside its checkout', () => {
       },
     );
 
-    test("finds the caller's --bin in the caller's folder", () => {
-      expect(testedFrom(['bin/mine'], 'link', 'test', '--bin', 'bin/mine')).toBe("the caller's node");
+    test.each(['maelstrom.sh', 'link'])(
+      "tests the caller's node if %s gets --bin bin/g-counter, although its checkout has such a file too",
+      (command) => {
+        expect(testedFrom(['bin/g-counter'], command, 'test', '--bin', 'bin/g-counter')).toBe(
+          "the caller's node",
+        );
+      },
+    );
+
+    test("never tests its checkout's node in place of a --bin that the caller lacks", () => {
+      expect(testedFrom([], 'link', 'test', '--bin', 'bin/g-counter')).toBe('');
     });
 
-    let checkout: string;
-    let note: string;
-    beforeAll(() => {
-      checkout = project(`100%s noted for ${ENGINE}`);
-      launcher('g-counter', join(checkout, 'bin'));
-      note = `maelstrom.sh: paths such as store/ start from ${realpathSync(checkout)}\n`;
-    });
-
-    /** Runs a shell command in the folder `cwd`. In that command, `"$0"` is the script. */
-    function shell(command: string, cwd = temporaryDirectory()) {
-      const { status, stdout, stderr } = spawnSync('sh', ['-c', command, join(checkout, 'maelstrom.sh')], {
-        cwd,
-        encoding: 'utf8',
-        env: { PATH: `${tools()}:${process.env['PATH'] ?? ''}`, ENGINE, MAELSTROM: launcher('maelstrom') },
-      });
-      return { status, stdout, stderr };
-    }
-
-    describe('the note about where store/ is', () => {
-      test.each(['"$0"', '"$0" test --bin bin/g-counter'])(
-        'names the checkout on stderr if %s is called from another folder, and changes nothing else',
-        (command) => {
-          const inside = shell(command, checkout);
-          expect(inside).toMatchObject({ status: 7, stderr: '' });
-          expect(shell(command)).toEqual({ ...inside, stderr: note });
-        },
-      );
-
-      test.each([
-        ["the test runs in the caller's folder", 'touch mine; "$0" test --bin mine'],
-        ['the command is not a test', '"$0" serve'],
-        ['the caller has entered the checkout through a link', 'ln -s "${0%/*}" link; cd link; "$0"'],
-      ])('is left out if %s', (_, command) => {
-        expect(shell(command)).toMatchObject({ status: 7, stderr: '' });
-      });
-
-      test.each(UNUSABLE_STDERR)(
-        'changes neither stdout nor the exit status if stderr is %s',
-        (_, command) => {
-          expect(shell(command)).toEqual({ status: 7, stdout: shell('"$0"', checkout).stdout, stderr: '' });
-        },
-      );
-    });
-
-    describe("the warning that the caller's node is not the one that is tested", () => {
-      /** Returns a new folder with a `bin/g-counter` of its own. */
-      function folderWithNode(): string {
-        const folder = join(temporaryDirectory(), '100%s mine');
-        mkdirSync(join(folder, 'bin'), { recursive: true });
-        writeFileSync(join(folder, 'bin/g-counter'), "the caller's node");
-        return folder;
-      }
-
-      test.each([
-        ['"$0"', 'bin/g-counter'],
-        ['"$0" test --bin bin/g-counter', 'bin/g-counter'],
-        ['"$0" test --bin=bin/g-counter', 'bin/g-counter'],
-        ['"$0" test --bin ./bin/g-counter', './bin/g-counter'],
-      ])('goes to stderr for %s, and changes neither stdout nor the exit status', (command, bin) => {
-        const warning =
-          `maelstrom.sh: warning: this tests ${realpathSync(checkout)}/${bin}, not your ${bin}; ` +
-          'to test yours, give --bin an absolute path, as in "maelstrom.sh test -w g-counter --nemesis partition --bin PATH"\n';
-        expect(shell(command, folderWithNode())).toEqual({
-          ...shell(command, checkout),
-          stderr: note + warning,
+    test.each(['', 'test -w echo', 'test --challenge 5b ./my-node', 'serve'])(
+      `runs the arguments "%s" in the caller's folder, so that store/ is there`,
+      (command) => {
+        const path = project(`paths of ${command.replaceAll('/', ' ')} on ${ENGINE}`);
+        const engine = join(path, 'bin/g-counter-workbench');
+        writeFileSync(engine, '#!/bin/sh\necho "in $PWD."\n');
+        const { stdout } = spawnSync(join(path, 'maelstrom.sh'), command.split(' ').filter(Boolean), {
+          cwd: directory,
+          encoding: 'utf8',
+          env: { ...process.env, ENGINE, MAELSTROM: engine },
         });
-      });
-
-      test('does not change which node is tested', () => {
-        expect(testedFrom(['bin/g-counter'], 'link', 'test', '--bin', 'bin/g-counter')).toBe('our node');
-      });
-
-      test("gives advice that selects the caller's node", () => {
-        const bin = join(folderWithNode(), 'bin/g-counter');
-        expect(testedFrom(['bin/g-counter'], 'link', 'test', '--bin', bin)).toBe("the caller's node");
-      });
-
-      test.each([
-        ['no such file', 'rm bin/g-counter'],
-        ['a folder of that name', 'rm bin/g-counter; mkdir bin/g-counter'],
-        ['a symbolic link to our node', 'ln -sf "${0%/*}/bin/g-counter" bin/g-counter'],
-        ['a hard link to our node', 'ln -f "${0%/*}/bin/g-counter" bin/g-counter'],
-        ['a symbolic link to our bin folder', 'rm -r bin; ln -s "${0%/*}/bin" bin'],
-      ])('is left out if the caller has %s', (_, prepare) => {
-        const result = shell(`${prepare}; "$0" test --bin bin/g-counter`, folderWithNode());
-        expect(result).toMatchObject({ status: 7, stderr: note });
-      });
-
-      test.each([
-        ["the caller's node", 'bin=$PWD/bin/g-counter'],
-        ['our node', 'bin=${0%/*}/bin/g-counter'],
-        [
-          "our node, even if the caller's folder contains a copy of that whole path",
-          'bin=${0%/*}/bin/g-counter; mkdir -p ".${bin%/*}"; touch ".$bin"',
-        ],
-      ])('is left out if --bin is the absolute path of %s', (_, prepare) => {
-        const result = shell(`${prepare}; "$0" test --bin "$bin"`, folderWithNode());
-        expect(result).toMatchObject({ status: 7, stderr: note });
-      });
-
-      test.each(UNUSABLE_STDERR)(
-        'changes neither stdout nor the exit status if stderr is %s',
-        (_, command) => {
-          const { stdout } = shell('"$0"', checkout);
-          expect(shell(command, folderWithNode())).toEqual({ status: 7, stdout, stderr: '' });
-        },
-      );
-    });
+        expect(stdout).toContain(`in ${realpathSync(directory)}.\n`);
+      },
+    );
   });
+
+  test.each([['--bin', 'bin/g-counter'], ['--bin=bin/g-counter']])(
+    'does not start Maelstrom if the caller lacks the file in %s, and names the folder in which it has looked',
+    (...bin) => {
+      expect(script({ MAELSTROM: launcher('maelstrom') }, 'test', ...bin)).toMatchObject({
+        status: 255,
+        stdout: '',
+        stderr: `maelstrom.sh: --bin bin/g-counter is not a file; paths are relative to ${realpathSync(directory)}\n`,
+      });
+    },
+  );
 
   test('finds its own checkout through a link whose name looks like a flag', () => {
     symlinkSync('absolute', join(stranger, '-n'));
-    expect(onWorkbench('sh', ['--', '-n'], {}, stranger).said).toBe(CHALLENGE);
+    expect(onWorkbench('sh', ['--', '-n'], {}, stranger).said).toMatch(CHALLENGE);
   });
 
   test('finds its own checkout through a link on the PATH', () => {
     const PATH = `${stranger}:${offline()}:${process.env['PATH'] ?? ''}`;
-    expect(onWorkbench('twice', [], { PATH }).said).toBe(CHALLENGE);
+    expect(onWorkbench('twice', [], { PATH }).said).toMatch(CHALLENGE);
   });
 
   test.each(['a copy', 'a hard link'])(
@@ -384,7 +297,7 @@ describe('in a checkout that is already built, whatever its modification times a
       const copy = join(directory, `copy ${name}`);
       spawnSync('cp', ['-r', project(`original ${name}`), copy]);
       change(copy);
-      expect(onWorkbench(join(copy, 'maelstrom.sh')).said).toBe(CHALLENGE);
+      expect(onWorkbench(join(copy, 'maelstrom.sh')).said).toMatch(CHALLENGE);
     },
   );
 
@@ -404,8 +317,8 @@ describe('in a checkout that is not ready to run', () => {
       writeFileSync(join(path, file), content);
       utimesSync(join(path, file), 0, 0);
     }
-    expect(onWorkbench(join(path, 'maelstrom.sh')).said).toBe(
-      `building (npm run build) npm run --silent build built ${CHALLENGE}`,
+    expect(onWorkbench(join(path, 'maelstrom.sh')).said).toMatch(
+      /^building \(npm run build\) npm run --silent build built test -w g-counter /,
     );
   });
 
@@ -539,7 +452,7 @@ describe('on a machine with Java', () => {
     expect([status, stderr, args?.replaceAll(/[<>]/g, '').replaceAll('\n', ' ').trim()]).toEqual([
       7,
       '',
-      CHALLENGE,
+      expect.stringMatching(CHALLENGE),
     ]);
     return reason;
   }
@@ -790,7 +703,7 @@ test('falls back to the workbench without an error if the download fails and the
   }
   const PATH = `${folder}:${process.env['PATH'] ?? ''}`;
   const { said, stderr } = onWorkbench(join(path, 'maelstrom.sh'), [], { ENGINE: '', PATH });
-  expect([said, stderr]).toEqual([CHALLENGE, '']);
+  expect([said, stderr]).toEqual([expect.stringMatching(CHALLENGE), '']);
 });
 
 test("resolves a relative path in MAELSTROM against the caller's directory", () => {
@@ -821,6 +734,10 @@ test('uses a maelstrom on the PATH, unless ENGINE=workbench is set', () => {
 test.each([
   [{ ENGINE: 'docker' }, "ENGINE must be maelstrom or workbench, not 'docker'"],
   [{ MAELSTROM: '/nowhere/maelstrom' }, 'MAELSTROM=/nowhere/maelstrom is not an executable file'],
+  [
+    { MAELSTROM: '/usr/' },
+    'MAELSTROM=/usr/ is a folder; name the launcher script in it, as in MAELSTROM=/usr/maelstrom',
+  ],
   [{ MAELSTROM_JAR: '/nowhere.jar' }, 'MAELSTROM_JAR=/nowhere.jar is not a file'],
 ])('exits with status 2 and a one-line error for the invalid environment %j', (env, complaint) => {
   const { status, stdout, stderr } = script(env);
@@ -831,18 +748,12 @@ test.each([
   });
 });
 
-test.each([
-  ['test -w kafka --bin ./my-node', 'the caller'],
-  ['test -w kafka --bin=./my-node', 'the caller'],
-  ['test --challenge 5b ./my-node', 'the caller'],
-  ['test -w g-counter --bin bin/g-counter-workbench', 'the checkout'],
-])('runs the command "%s" in the directory of %s', (command, whose) => {
-  const path = project(`paths of ${command.replaceAll('/', ' ')}`);
-  writeFileSync(join(path, 'bin/g-counter-workbench'), '#!/bin/sh\necho "$PWD:" "$@"\n');
-  const { stdout } = spawnSync(join(path, 'maelstrom.sh'), command.split(' '), {
-    cwd: directory,
+test.each(['--help', '-h'])('%s prints the help of the script, without running any other program', (flag) => {
+  const { status, stdout, stderr } = spawnSync('/bin/sh', ['maelstrom.sh', flag], {
     encoding: 'utf8',
-    env: { ...process.env, ENGINE: 'workbench' },
+    env: { PATH: join(directory, 'nothing') },
   });
-  expect(stdout).toContain(`${realpathSync(whose === 'the caller' ? directory : path)}: ${command}\n`);
+  expect([status, stderr]).toEqual([0, '']);
+  expect(stdout).toMatch(/^Usage: maelstrom\.sh [^]*MAELSTROM [^]*ENGINE /);
+  expect(stdout).not.toMatch(/.{81}/);
 });
