@@ -1,8 +1,7 @@
 /** Tests the parameter `once`, which names a visitor. Only the first increment of each visitor counts. */
 import { describe, expect, test } from 'vitest';
 import { errorOf } from '../../support/http/api-error.ts';
-import { hasReleases, launcherOf, releasesSuffix } from '../../support/process/releases.ts';
-import { type HttpResponse, type ServerProcess, startServer } from '../../support/process/server-process.ts';
+import { type HttpResponse, startServer } from '../../support/process/server-process.ts';
 
 const server = await startServer();
 const JSON_TYPE = { 'content-type': 'application/json' };
@@ -75,21 +74,3 @@ test('at --max-visitors, the server forgets the visitors of --count-views counte
   await like();
   expect((await full.read('likes')).value).toBe(3);
 });
-
-test.skipIf(!hasReleases)(
-  `visitors in a data directory from an earlier release do not count again after an upgrade${releasesSuffix}`,
-  async () => {
-    const like = (to: ServerProcess, once: string): Promise<HttpResponse> =>
-      to.post('/counter/incr/likes', { once });
-    const earlier = await startServer({ launcher: launcherOf('d001218') });
-    for (const once of ['ann', 'bob']) await like(earlier, once);
-    await earlier.kill('SIGTERM');
-    const { dataDir } = earlier;
-    let today = await startServer({ dataDir });
-    expect((await like(today, 'ann')).body).toContain('"new_value":2');
-    await today.kill('SIGTERM');
-    today = await startServer({ dataDir });
-    expect((await like(today, 'bob')).body).toContain('"new_value":2');
-    expect((await like(today, 'cat')).body).toContain('"new_value":3');
-  },
-);

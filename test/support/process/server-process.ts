@@ -11,7 +11,7 @@ export interface Settings extends Pick<Surroundings, 'env' | 'stdin' | 'maxFileB
   /** The data directory. By default, the server gets a new temporary directory. */
   readonly dataDir?: string;
   readonly args?: readonly string[];
-  /** The program to run, such as the server of an earlier release. The default is the current server. */
+  /** The program to run, such as the server of the last release. The default is the current server. */
   readonly launcher?: string;
   /** Whether the server gets only `args`, without the default flags for the port and the store. */
   readonly isBare?: boolean;

@@ -1,8 +1,8 @@
 /**
- * Generates the requests for the comparison with earlier releases. Each request is the example of a route, with up to
+ * Generates the requests for the comparison with the last release. Each request is the example of a route, with up to
  * two additional parameters or headers.
  *
- * The routes, parameters and headers come from the OpenAPI documents of all versions and from the current server's
+ * The routes, parameters and headers come from the OpenAPI documents of both versions and from the current server's
  * tables of spellings, so new ones are covered without a change to this file.
  */
 import * as fc from 'fast-check';
