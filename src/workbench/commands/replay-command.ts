@@ -92,7 +92,12 @@ export async function replayCommand(args: string[], stop: AbortSignal): Promise<
       const { hasPassed, unexpected } = expectsNothing(fixture)
         ? await recordOne(file, fixture, options, fixtures.length === 1)
         : await replayOne(file, fixture, options);
-      if (!hasPassed) status = 1;
+      if (!hasPassed) {
+        status = 1;
+        const quoted = fixture.lines.find(({ message }) => hasQuotedId(message, fixture));
+        if (quoted !== undefined)
+          complain(`${file}:${quoted.number}: msg_id must be an integer without quotes`);
+      }
       if (!lacksStore(fixture, unexpected)) continue;
       const words = ['replay', file, ...(given === undefined ? [] : ['--bin', given]), '--', ...forNode];
       complain(
@@ -104,6 +109,10 @@ export async function replayCommand(args: string[], stop: AbortSignal): Promise<
   };
   return unlessStopped(replayAll(), stop);
 }
+
+/** Whether a message to the node has a `msg_id` such as `"1"`, to which a node need not reply. */
+const hasQuotedId = ({ src, body }: Message, { nodeId }: Fixture): boolean =>
+  src !== nodeId && typeof body['msg_id'] === 'string';
 
 interface Outcome {
   readonly hasPassed: boolean;

@@ -10,7 +10,7 @@ import {
   repliedKey,
   requestKey,
 } from './conversation.ts';
-import type { Difference, Fixture } from './replay.ts';
+import { type Difference, type Fixture, linesIn } from './replay.ts';
 
 /**
  * Runs the node twice on the fixture, and resolves with the fixture's text plus the node's messages. Only messages that
@@ -29,7 +29,7 @@ export async function record(fixture: Fixture, options: ConversationOptions): Pr
   const open = new OpenRequests(fixture.nodeId);
   const repliedTo = fixture.lines.map(({ message }) => message.body['in_reply_to']).filter(isMessageId);
   let lastId = repliedTo.reduce((largest, id) => Math.max(largest, id), 0);
-  const lines = fixture.text.trimEnd().split(/\r?\n/);
+  const lines = linesIn(fixture.text.trimEnd());
   for (const [index, { number, message }] of fixture.lines.entries()) {
     open.add(message);
     for (const { src, dest, body } of second[index] ?? []) {

@@ -33,10 +33,13 @@ export interface Difference {
   readonly actual: Message | string;
 }
 
+/** Splits a text at the same line endings as the node does. */
+export const linesIn = (text: string): string[] => text.split(/\r\n?|\n/);
+
 /** Parses a fixture. Throws a FixtureError if a line is not a message, or if the first message is not `init`. */
 export function parseFixture(text: string): Fixture {
   const lines: Line[] = [];
-  for (const [index, line] of text.split('\n').entries()) {
+  for (const [index, line] of linesIn(text).entries()) {
     if (isBlankOrComment(line)) continue;
     const message = decodeMessage(line);
     if (typeof message === 'string') throw new FixtureError(`line ${index + 1}: ${message}`);

@@ -84,6 +84,14 @@ test('replay accepts a fixture of 4 MiB, and refuses a larger file without readi
   }
 });
 
+test('if a fixture with a quoted msg_id fails, replay names that line', async () => {
+  const file = join(workbenches.path, 'quoted.jsonl');
+  writeFileSync(file, readFileSync(fixture('challenge.jsonl'), 'utf8').replace('"msg_id":2', '"msg_id":"2"'));
+  const { status, stderr } = await workbenches.run(['replay', file, '--', '--store', 'memory']);
+  expect(status).toBe(1);
+  expect(stderr).toMatch(/quoted\.jsonl:\d+: msg_id must be an integer without quotes\n$/);
+});
+
 test('a difference shows only a short piece of a long message', async () => {
   const file = join(workbenches.path, 'long.jsonl');
   writeFileSync(

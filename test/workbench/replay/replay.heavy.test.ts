@@ -27,6 +27,10 @@ test('comments and empty lines in a fixture are skipped, and messages keep their
   ]);
 });
 
+test.each(['\n', '\r\n', '\r'])('a comment in a fixture ends at the line ending %j', (end) => {
+  expect(parseFixture(['# so', init, initOk].join(end)).lines.map(({ number }) => number)).toEqual([2, 3]);
+});
+
 test.each([
   ['a # after a message on the same line', `${init} # why`, /^line 1: .*write one JSON message per line/],
   [
