@@ -182,7 +182,7 @@ function checkReader(grant: Grant, isFor: (permission: Permission) => boolean, w
   if (grant === NOTHING) {
     throw new ApiError('unauthorized', `${TOKEN_IS_MISSING}, unless the server is started with --public`);
   }
-  throw new ApiError('forbidden', `this token does not permit ${what}`);
+  throw new ApiError('forbidden', `this token does not permit ${what}; see --tokens-file and --public`);
 }
 
 /**

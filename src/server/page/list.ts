@@ -93,8 +93,9 @@ export class CounterList {
       setLine(problem, '');
     } catch (error) {
       if (signal.aborted) return; // A newer request has replaced this one, and will apply the held changes.
-      setLine(problem, `Could not update the list: ${messageOf(error)}`);
       if (isUnauthorized(error)) askForToken();
+      const why = isUnauthorized(error) ? 'enter a token above' : messageOf(error);
+      setLine(problem, `Could not update the list: ${why}`);
     }
     const held = this.#held;
     this.#held = undefined;
