@@ -265,6 +265,7 @@ function rewritten(files: Files, rewrite: (record: LogRecord, isLast: boolean) =
       // fail the run before the planted bug shows, so it gets an empty file, which proves nothing.
       if (maxBytes === undefined) yield await read(name);
     },
+    sizeOf: (name) => files.sizeOf(name),
     open: (name) => files.open(name),
     rename: (from, to) => files.rename(from, to),
     remove: (name) => files.remove(name),

@@ -51,6 +51,11 @@ export class Directory {
     return 'a removed file';
   }
 
+  /** Returns the number of names that a file has. */
+  linksTo(inode: Inode): number {
+    return [...this.#names.values()].filter((named) => named === inode).length;
+  }
+
   /** Creates, renames or removes files. The change is atomic: a crash either keeps all of it or loses all of it. */
   change(change: NameChange): void {
     apply(change, this.#names);
@@ -137,6 +142,10 @@ export class Inode {
 
   constructor(fingerprint = `file-${String(++inodes).padStart(9, '0')}`) {
     this.fingerprint = fingerprint;
+  }
+
+  get size(): number {
+    return this.#size;
   }
 
   append(bytes: Buffer): void {
@@ -239,6 +248,10 @@ export class SimulatedFiles implements Files {
     for (let at = 0; at < bytes.length; at += PIECE_BYTES) yield bytes.subarray(at, at + PIECE_BYTES);
   }
 
+  async sizeOf(name: string): Promise<number | undefined> {
+    return this.directory.has(name) ? this.directory.at(name).size : undefined;
+  }
+
   async open(name: string): Promise<AppendFile> {
     if (!this.directory.has(name)) {
       await this.perform(`create ${name}`, () => this.directory.change([[name, new Inode()]]));
@@ -261,6 +274,7 @@ export class SimulatedFiles implements Files {
         await append(bytes);
         await sync();
       },
+      status: () => ({ links: this.directory.linksTo(inode), bytes: inode.size }),
       close: () => Promise.resolve(),
     };
   }

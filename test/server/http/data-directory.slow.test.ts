@@ -3,7 +3,7 @@
  * show that the server uses that code.
  */
 import { execFileSync } from 'node:child_process';
-import { cpSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parseJson } from '../../../src/common/runtime/json.ts';
@@ -123,6 +123,34 @@ test('a full disk makes the server read-only, and all acknowledged increments su
   const roomy = await full.restart({});
   expect(await roomy.increment('k')).toBe(acknowledged + 1);
 });
+
+test.each([
+  ['log is deleted', (dataDir: string, log: string) => rmSync(join(dataDir, log))],
+  ['log is emptied', (dataDir: string, log: string) => writeFileSync(join(dataDir, log), '')],
+  ['directory is deleted', (dataDir: string) => rmSync(dataDir, { recursive: true })],
+])(
+  'a server whose %s refuses the next increment, says so in /health, and saves its counts at a stop',
+  async (_, damage) => {
+    const first = await startServer();
+    // With this many counters, the next snapshot is a minute away.
+    await first.post('/counters/incr', {
+      increments: Array.from({ length: 1000 }, (__, n) => ({ key: `page-${n}` })),
+    });
+    await first.kill('SIGTERM');
+    const server = await first.restart();
+    const log = server.files().find((name) => name.endsWith('.log')) ?? '';
+    damage(server.dataDir, log);
+    expect(errorOf(await server.post('/counter/incr/page-0'))).toBe('503 unknown_outcome');
+    expect(errorOf(await server.post('/counter/incr/page-0'))).toBe('503 read_only');
+    expect(await server.get('/health')).toMatchObject({
+      status: 503,
+      body: expect.stringContaining('is missing'),
+    });
+    mkdirSync(server.dataDir, { recursive: true });
+    await server.kill('SIGTERM');
+    expect(await (await server.restart()).increment('page-0')).toBe(2);
+  },
+);
 
 const show = async (from: ServerProcess, to: ServerProcess): Promise<number> =>
   (await to.merge('k', await from.sync('k'))).value;

@@ -1,7 +1,7 @@
 /**
  * Decides whether the directory at the server's path is ours, missing or replaced.
  *
- * An open file stays writable after it has been deleted or moved, so appends notice nothing. But snapshots, rotations
+ * An open file stays writable after it has been deleted or moved, so an append does not fail. But snapshots, rotations
  * and repairs open files by their path, which an operator or a deployment may have given to another directory. The rule:
  *
  * - The directory is *replaced* if a segment in it has a valid head that is not ours. A head is ours if this process has
@@ -22,6 +22,10 @@
  * segment is in place, and that no file has the name of the next one. If either is in doubt, it checks every segment
  * too. A rotation can therefore add a segment beside those of another log, but does not overwrite any of them.
  *
+ * A commit is only acknowledged if the open segment still has a name and its full length. Otherwise the log is *lost*,
+ * which counts as a missing directory. Some file systems report odd link counts, so the file that has the segment's name
+ * decides: the log is only lost if there is no such file, or if that file lacks the commit.
+ *
  * Refusing a healthy server would be worse than missing a replacement, so these things prove nothing:
  *
  * - A segment whose head is incomplete or damaged.
@@ -31,11 +35,11 @@
  *
  * A missing or replaced directory makes the log fail until a repair finds our directory again. Once the server has found
  * its directory replaced, it changes no snapshot or segment there, and saves its counts beside them (see rescue.ts).
- * Until then it appends to its open segment, even if `cp` has overwritten that file with another log. A directory that
- * only lacks our log has no other log to protect, so the last snapshot of a clean stop saves the counts into it.
+ * A directory that only lacks our log has no other log to protect, so the last snapshot of a clean stop saves the counts
+ * into it.
  */
 import { DecodeError, NewerVersionError } from '../../../common/runtime/decode.ts';
-import type { Files } from '../../../common/runtime/files.ts';
+import type { AppendFile, Files } from '../../../common/runtime/files.ts';
 import { CorruptFile, payloadStartsWith, scanFrames } from './frame.ts';
 import { decodeRecord, encodeRecord, type SegmentHead } from './record.ts';
 import { segmentName, segmentNumber } from './segment.ts';
@@ -47,16 +51,25 @@ const ADVICE = {
     'the data directory has been replaced: put the original back, or if the server does not resume, take a backup with GET /backup before you stop it',
 };
 
+const FINDINGS = { missing: 'is missing from the data directory', replaced: 'belongs to another log' };
+
 /** The data directory is missing or replaced. Clients see the message, so it contains no path. */
 export class DirectoryError extends Error {
   readonly kind: keyof typeof ADVICE;
   /** Says which file has shown the problem, for the server's log. */
   readonly evidence: string;
 
-  constructor(kind: DirectoryError['kind'], segment: number) {
+  constructor(kind: DirectoryError['kind'], segment: number, finding = FINDINGS[kind]) {
     super(ADVICE[kind]);
     this.kind = kind;
-    this.evidence = `${segmentName(segment)} ${kind === 'missing' ? 'is missing from the data directory' : 'belongs to another log'}`;
+    this.evidence = `${segmentName(segment)} ${finding}`;
+  }
+}
+
+/** The open segment has been deleted or cut short, so the server's memory may hold the only copy of its counts. */
+export class LostLogError extends DirectoryError {
+  constructor(segment: number) {
+    super('missing', segment, 'has been deleted or truncated');
   }
 }
 
@@ -102,6 +115,25 @@ export class DirectoryCheck {
       if (isReplaced) return finding('replaced', number);
     }
     return numbers.includes(newest) ? undefined : finding('missing', newest);
+  }
+
+  /**
+   * Resolves with undefined if a commit that has brought the open segment `file` to a length of `bytes` may be
+   * acknowledged. `newest` is the number of that segment. Never rejects.
+   */
+  async inspectCommit(file: AppendFile, newest: number, bytes: number): Promise<DirectoryError | undefined> {
+    let namedBytes: number;
+    try {
+      const open = file.status();
+      if (open.links > 0 && open.bytes === bytes) return undefined;
+      namedBytes = (await this.#files.sizeOf(segmentName(newest))) ?? 0;
+    } catch {
+      return undefined;
+    }
+    if (namedBytes === bytes) return undefined;
+    const found = await this.inspect(newest, undefined);
+    if (found?.kind === 'replaced') return found;
+    return namedBytes < bytes ? new LostLogError(newest) : undefined;
   }
 
   /** Whether a rotation can skip `inspect`. `newest` is the number of our newest segment. Never rejects. */

@@ -45,7 +45,7 @@ import type {
 } from '../store.ts';
 import type { Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
-import { DirectoryError } from './directory-check.ts';
+import { DirectoryError, LostLogError } from './directory-check.ts';
 import { GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
 import { recover, type Recovered } from './recovery.ts';
 import { Rescue } from './rescue.ts';
@@ -552,7 +552,8 @@ export class DiskStore implements Store {
       this.#directoryError = undefined;
       this.#stop(error, isFull(error) ? 'is full' : 'has failed');
     }
-    if (isFirst) this.#repairLater();
+    // A lost log is repaired at once if a complete copy has taken its place. Otherwise the counts have to be rescued.
+    if (isFirst) this.#repairLater(error instanceof LostLogError ? 0 : RETRY_MS);
   }
 
   /** Makes the store read-only because its directory is missing or replaced, and rescues the counts if it is replaced. */
@@ -574,8 +575,8 @@ export class DiskStore implements Store {
     this.#options.onFailure(error, failure.message);
   }
 
-  #repairLater(): void {
-    this.#retry = this.#options.clock.after(RETRY_MS, () => {
+  #repairLater(delayMs = RETRY_MS): void {
+    this.#retry = this.#options.clock.after(delayMs, () => {
       if (!this.#isClosing) this.#repair = this.#repairLog();
     });
   }
@@ -589,6 +590,7 @@ export class DiskStore implements Store {
       await this.#log.renew();
     } catch (error) {
       this.#fail(error);
+      if (this.#directoryError instanceof LostLogError && !this.#isClosing) this.#rescue.keepSaved();
       this.#repairLater();
       return;
     }

@@ -194,7 +194,7 @@ export class GroupCommit {
       // number that is too low only makes the snapshotter copy the records forward earlier than necessary.
       const segment = log.newest;
       try {
-        await log.append(batch);
+        await log.commit(batch);
       } catch (error) {
         onFailure(error);
         assert(this.#failure !== undefined, 'onFailure calls fail');

@@ -3,7 +3,7 @@
  *
  * Apart from lock.ts, the disk store does all its I/O through this interface, so tests can substitute a simulated disk.
  */
-import { constants, createReadStream, fdatasync, write } from 'node:fs';
+import { constants, createReadStream, fdatasync, fstatSync, type Stats, write } from 'node:fs';
 import { mkdir, open, readFile, readdir, rename, rm, stat } from 'node:fs/promises';
 import * as paths from 'node:path';
 import { type AppendFile, type Files, orClose } from '../../../common/runtime/files.ts';
@@ -24,6 +24,7 @@ export async function openDirectory(relative: string): Promise<Files> {
       return readFile(at(name));
     },
     pieces: (name, maxBytes = PIECE_BYTES) => piecesOf(at(name), maxBytes),
+    sizeOf: async (name) => (await statIfPresent(at(name)))?.size,
     async open(name) {
       await checkFile(at(name));
       return openFile(at(name));
@@ -39,12 +40,15 @@ export async function openDirectory(relative: string): Promise<Files> {
 
 /** Rejects if a path exists but is not a file: reading a pipe, for example, would wait for ever. */
 async function checkFile(path: string): Promise<void> {
-  const stats = await stat(path).catch((error: unknown) => {
-    if (codeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  });
+  const stats = await statIfPresent(path);
   if (stats?.isFile() === false) throw new Error(`${path} is not a file: move it out of the data directory`);
 }
+
+const statIfPresent = (path: string): Promise<Stats | undefined> =>
+  stat(path).catch((error: unknown) => {
+    if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ENOTDIR') return undefined;
+    throw error;
+  });
 
 const PIECE_BYTES = 2 ** 20;
 
@@ -106,6 +110,10 @@ async function openFile(path: string): Promise<AppendFile> {
     async appendSynced(bytes) {
       await append(synced.fd, bytes);
       if (synced === handle) await sync();
+    },
+    status() {
+      const { nlink, size } = fstatSync(handle.fd);
+      return { links: nlink, bytes: size };
     },
     async close() {
       await handle.close();

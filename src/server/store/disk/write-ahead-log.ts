@@ -295,6 +295,19 @@ export class WriteAheadLog {
    * first tries to start a new segment. If the new file cannot be created, the record goes into the full segment.
    */
   append(record: LogRecord): Promise<number> {
+    return this.#appendRecord(record, false);
+  }
+
+  /**
+   * Appends a record whose changes are then acknowledged. Unlike `append`, this makes the log fail, and rejects with a
+   * DirectoryError, if the record has gone into a file that is no longer the log. A snapshot has to get past such a
+   * file, because it saves the counts in a directory that has been emptied.
+   */
+  commit(record: LogRecord): Promise<number> {
+    return this.#appendRecord(record, true);
+  }
+
+  #appendRecord(record: LogRecord, isCommit: boolean): Promise<number> {
     return this.#inTurn(async () => {
       if (this.#log.newest.content.bytes >= this.#fullAtBytes) {
         await this.#rotate().catch((error: unknown) => {
@@ -304,6 +317,7 @@ export class WriteAheadLog {
       }
       const frame = encodeFrame(encodeRecord(record));
       await this.#append(frame);
+      if (isCommit) await this.#checkCommit(this.#log.newest.content.bytes + frame.length);
       const { newest, identity, snapshots } = this.#log;
       const present = record.identity ?? identity;
       noteOutgrown(present, record.outgrown ?? []);
@@ -315,6 +329,13 @@ export class WriteAheadLog {
       };
       return frame.length;
     });
+  }
+
+  /** A record that fails this check does not become part of `#log`, so a repair leaves it out. */
+  async #checkCommit(bytes: number): Promise<void> {
+    assert(this.#file !== undefined, 'a record has just been appended');
+    this.#directoryError = await this.#directory.inspectCommit(this.#file, this.newest, bytes);
+    if (this.#directoryError !== undefined) throw this.#directoryError;
   }
 
   /** Starts a new segment once all earlier appends have finished. If that fails, rejects without losing any record. */

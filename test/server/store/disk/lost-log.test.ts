@@ -1,0 +1,120 @@
+/** Tests a store whose open log is deleted, truncated or replaced while it runs. */
+import { describe, expect, test } from 'vitest';
+import type { AppendFile } from '../../../../src/common/runtime/files.ts';
+import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
+import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
+
+const LOG = 'counters-000001.log';
+
+/** Starts a store whose counter `n` has the value 1, and whose next snapshot is at least half a second away. */
+async function begin(files = new MemoryFiles(), mayBeReplaced = false) {
+  const sim = await SimDiskStore.begin(files, { mayBeReplaced });
+  await sim.run(sim.add('n'));
+  return { sim, files };
+}
+
+async function rescuedValue(sim: SimDiskStore, files: MemoryFiles) {
+  const restored = new MemoryFiles();
+  const name = files.names().find((each) => each.startsWith('rescued-')) ?? 'no rescued file';
+  await sim.run(restoreBackup(files.pieces(name), restored));
+  return (await SimDiskStore.begin(restored)).value('n');
+}
+
+const accidents: Record<string, (files: MemoryFiles) => void> = {
+  deleted: (files) => files.delete(LOG),
+  'deleted with all other files': (files) => files.names().forEach((name) => files.delete(name)),
+  emptied: (files) => files.put(LOG, Buffer.alloc(0)),
+  'cut short by one byte': (files) => files.put(LOG, files.bytes(LOG).subarray(0, -1)),
+};
+
+describe.each(Object.entries(accidents))('if the open log is %s', (_, damage) => {
+  test('the store acknowledges no further increment or merge, and its health says that the log is missing', async () => {
+    const { sim, files } = await begin();
+    damage(files);
+    expect(await sim.run(sim.add('n'))).toBe('unknown_outcome');
+    for (const waitMs of [0, 100, 60_000]) {
+      await sim.pass(waitMs);
+      expect([await sim.run(sim.add('n')), await sim.run(sim.merge('n', { other: 1 }))]).toEqual([
+        'read_only',
+        'read_only',
+      ]);
+    }
+    expect(sim.value('n')).toBe(1);
+    expect(sim.store.statistics.fault?.message).toMatch(/log file is missing/);
+    expect(sim.explanations).toHaveLength(1);
+  });
+
+  test('the store saves its counts in a rescued file at once, so that a kill does not lose them', async () => {
+    const { sim, files } = await begin();
+    damage(files);
+    await sim.run(sim.add('n'));
+    await sim.pass(10);
+    expect(await rescuedValue(sim, files.crash(nothing))).toBe(1);
+  });
+
+  test.each([0, 10_000])(
+    'a clean stop after %i ms saves the counts, and the retry of the refused increment then counts once',
+    async (waitMs) => {
+      const { sim, files } = await begin();
+      damage(files);
+      await sim.run(sim.add('n', 1, 'a key'));
+      await sim.pass(waitMs);
+      await sim.run(sim.store.close());
+      expect(files.names().filter((name) => name.startsWith('rescued-'))).toEqual([]);
+      const next = await SimDiskStore.begin(files.crash(nothing));
+      expect([next.value('n'), await next.run(next.add('n', 1, 'a key'))]).toEqual([1, 2]);
+    },
+  );
+});
+
+test('if a complete copy takes the place of the open log, the store continues in that copy and loses nothing', async () => {
+  const { sim, files } = await begin();
+  const bytes = files.bytes(LOG);
+  files.delete(LOG);
+  files.put(LOG, bytes);
+  expect(await sim.run(sim.add('n', 1, 'a key'))).toBe('unknown_outcome');
+  await sim.pass(10);
+  expect(await sim.run(sim.add('n', 1, 'a key'))).toBe(2);
+  expect(files.names().filter((name) => name.startsWith('rescued-'))).toEqual([]);
+  expect((await SimDiskStore.begin(files.crash(nothing))).value('n')).toBe(2);
+});
+
+test('if a longer log of another server overwrites the open log, the next increment finds the directory replaced', async () => {
+  const other = await begin();
+  for (let n = 0; n < 5; n++) await other.sim.run(other.sim.add('other'));
+  const { sim, files } = await begin(new MemoryFiles(), true);
+  files.put(LOG, other.files.bytes(LOG));
+  expect(await sim.run(sim.add('n'))).toBe('unknown_outcome');
+  await sim.pass(10);
+  expect(sim.store.statistics.fault?.message).toMatch(/has been replaced/);
+  expect(await rescuedValue(sim, files)).toBe(1);
+});
+
+/** Files on a file system that gives wrong answers about open files. */
+class OddFiles extends MemoryFiles {
+  status: AppendFile['status'] = () => ({ links: 0, bytes: 0 });
+
+  override async open(name: string) {
+    return { ...(await super.open(name)), status: () => this.status() };
+  }
+}
+
+const failing = (): never => {
+  throw new DiskError('EIO');
+};
+
+test.each([
+  ['reports no links and no length for an open file', () => {}],
+  ['cannot report on an open file', (files: OddFiles) => (files.status = failing)],
+  ['reports no links, and cannot look at the directory', (files: OddFiles) => (files.sizeOf = failing)],
+])('a healthy store keeps counting on a file system that %s', async (_, prepare) => {
+  const files = new OddFiles();
+  prepare(files);
+  const sim = await SimDiskStore.begin(files, { minLogBytes: 500 });
+  for (let n = 1; n <= 50; n++) {
+    expect(await sim.run(sim.add('n'))).toBe(n);
+    await sim.pass(100);
+  }
+  expect([sim.failures, sim.warnings]).toEqual([[], []]);
+});
