@@ -6,7 +6,7 @@
  * - `joining`: It refuses increments until it has compared its counters with its peers', or has given up waiting.
  * - `serving`: It accepts increments.
  * - `draining`: It is stopping. All requests have ended, and it sends its peers the counts that they lack.
- * - `out`: It refuses increments, because it has been removed or because an older process has its node id.
+ * - `out`: It refuses increments and reads, because it has been removed or because an older process has its node id.
  */
 import { pause, within } from '../common/runtime/clock.ts';
 import type { Files } from '../common/runtime/files.ts';
@@ -21,15 +21,22 @@ import { type Decision, decideReplicaId, unconfirmedPeers } from './store/new-re
 
 export type LifeState = 'joining' | 'serving' | 'draining' | 'out';
 
+const REMOVED = new ApiError(
+  'removed',
+  'this server is no longer part of its cluster: use another server, or save the counts of this one with GET /backup',
+);
+
 export const refusals: Readonly<Record<LifeState, ApiError | undefined>> = {
   joining: new ApiError('starting', 'the server is joining its cluster'),
   serving: undefined,
   draining: new ApiError('unavailable', 'the server is stopping'),
-  out: new ApiError(
-    'removed',
-    'this server is no longer part of its cluster: send increments to another server',
-  ),
+  out: REMOVED,
 };
+
+/** Throws an ApiError if a server in this state must not show values, because it gets no more updates from its peers. */
+export function checkNotOut(state: LifeState | 'starting'): void {
+  if (state === 'out') throw REMOVED;
+}
 
 interface LifeOptions extends Omit<
   ClusterOptions,
@@ -95,6 +102,7 @@ export class Life {
         options.onDuplicate(address);
       },
     });
+    this.store.otherMembers = this.cluster.lowerBounds;
     this.#savedPeerIds = this.cluster.confirmations.known;
   }
 

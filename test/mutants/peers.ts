@@ -11,13 +11,19 @@ import {
 import { DiskReplica } from '../../src/server/cluster/disk-replica.ts';
 import type { Transport } from '../../src/server/cluster/peer-rpc.ts';
 import type { Replica } from '../../src/server/cluster/replica.ts';
-import { type CounterState, type Totals, zero } from '../../src/common/crdt/counter-state.ts';
+import {
+  type CounterState,
+  differenceUpTo,
+  LOWER_BOUND,
+  type Totals,
+  zero,
+} from '../../src/common/crdt/counter-state.ts';
 import { type GCounter, value as valueOf } from '../../src/common/crdt/g-counter.ts';
 import { replicaIdOf } from '../../src/common/crdt/replica-id.ts';
 import type { Files } from '../../src/common/runtime/files.ts';
 import { silent } from '../../src/common/runtime/log.ts';
 import type { Counter, Counters } from '../../src/server/store/counters.ts';
-import type { DiskStore } from '../../src/server/store/disk/disk-store.ts';
+import type { DiskStore, OtherMembers } from '../../src/server/store/disk/disk-store.ts';
 import { encodeFrame, scanFrames } from '../../src/server/store/disk/frame.ts';
 import { decodeRecord, encodeRecord, type LogRecord } from '../../src/server/store/disk/record.ts';
 import { segmentNumber } from '../../src/server/store/disk/segment.ts';
@@ -57,10 +63,10 @@ const mapped = (totals: Totals, change: (key: string, parts: GCounter) => GCount
  * Keeps one number per counter, and adopts any larger number from a peer. If two servers count from 0 to 1 at the same
  * time, both end at 1.
  */
-const scalarMaximum = merging((store) => async (totals) => {
-  await Promise.all([...totals].map(([key, parts]) => store.raiseTo(key, Math.max(...parts.values()))));
-  return true;
-});
+const scalarMaximum = merging(
+  (_, merge) => (totals) =>
+    merge(mapped(totals, (__, parts) => new Map([[LOWER_BOUND, Math.max(0, ...parts.values())]]))),
+);
 
 /** Adds the totals that it receives to the totals that it has, instead of taking the maximum. */
 const addingIncrements = merging((store, merge) => {
@@ -217,6 +223,45 @@ const lowerBoundAsTotal = withStore((store) => {
   };
 });
 
+/** Creates a server whose store is modified after the cluster has been connected to it. */
+const withStartedStore =
+  (change: (store: DiskStore, members: OtherMembers) => void): CreatePeer =>
+  async (ports) => {
+    const peer = await shippedPeer(ports);
+    change(peer.store, peer.cluster.lowerBounds);
+    return peer;
+  };
+
+/** Stores the lower bound of a request, and raises that bound with each increment, as a single server does. */
+const lowerBoundStored = withStartedStore((store) => {
+  store.otherMembers = undefined;
+});
+
+/** Stores the difference to a request's lower bound without fetching the counter from the other members first. */
+const differenceWithoutFetch = withStartedStore((store, members) => {
+  store.otherMembers = {
+    get exist() {
+      return members.exist;
+    },
+    collect: () => Promise.resolve(undefined),
+    refusalOfIncrement: (key) => members.refusalOfIncrement(key),
+  };
+});
+
+/** Converts a stored lower bound at the next increment, without fetching the counter from the other members first. */
+const conversionWithoutFetch = withStartedStore((store) => {
+  const increment = store.increment.bind(store);
+  store.increment = async (increments, idempotency) => {
+    for (const { key } of increments) {
+      const state = store.counters.get(key) ?? zero;
+      const difference = differenceUpTo(state, state.lowerBound);
+      if (difference.size > 0 && store.otherMembers?.exist)
+        await store.mergeAll(new Map([[key, difference]]));
+    }
+    return increment(increments, idempotency);
+  };
+});
+
 /** Loses its idempotency records in a restart. */
 const recoveryForgetsAnswers: CreatePeer = (ports) =>
   shippedPeer({
@@ -297,6 +342,9 @@ export const peersMutants: Readonly<Record<string, CreatePeer>> = {
   'digests-miss-a-key': missesKey,
   'beacons-undo-removal': beaconsUndoRemoval,
   'lower-bound-as-total': lowerBoundAsTotal,
+  'lower-bound-stored': lowerBoundStored,
+  'difference-without-fetch': differenceWithoutFetch,
+  'conversion-without-fetch': conversionWithoutFetch,
   'recovery-drops-last-segment': recoveryDropsSegment,
   'recovery-forgets-answers': recoveryForgetsAnswers,
   'snapshot-forgets-replica-id': snapshotForgetsReplica,

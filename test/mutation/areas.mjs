@@ -80,11 +80,14 @@ export const areas = [
     ].map((name) => `src/server/store/disk/${name}.ts`),
     tests: [
       'disk/write-ahead-log.heavy',
+      '../cluster/lower-bounds.heavy',
       'conformance',
       'retries',
       ...[
         'directory-check',
         'rescue',
+        'lost-log',
+        'plain-totals',
         'frame',
         'record',
         'lock',
@@ -198,6 +201,14 @@ export const areas = [
       'cluster/anti-entropy.heavy',
       'cluster/cluster',
     ].map((name) => `test/server/${name}.test.ts`),
+  },
+  {
+    sources: ['src/server/cluster/lower-bounds.ts'],
+    tests: ['test/server/cluster/lower-bounds.heavy.test.ts'],
+  },
+  {
+    sources: ['src/server/store/disk/plain-totals.ts'],
+    tests: ['test/server/store/disk/plain-totals.test.ts'],
   },
   {
     sources: ['src/server/cluster/merkle-index.ts'],

@@ -33,6 +33,9 @@ export const zero: CounterState = { own: 0, suffix: 1, others: noTotals, lowerBo
  */
 export const LOWER_BOUND = '';
 
+/** The name of the total that takes the place of a lower bound in a cluster (see server/cluster/lower-bounds.ts). */
+export const DIFFERENCE = 'sync~difference';
+
 /** Maps the keys of several counters to their parts: the totals by replica id, and the lower bound if there is one. */
 export type Totals = ReadonlyMap<string, GCounter>;
 
@@ -53,6 +56,24 @@ export function nodesOf(
 /** Returns the number of replica ids that have a total. */
 export const nodeCount = ({ own, others }: Pick<CounterState, 'own' | 'others'>): number =>
   others.size + (own > 0 ? 1 : 0);
+
+/** Returns the sum of a counter's totals, which is its value unless the lower bound is larger. */
+function sumOf({ own, others }: CounterState): number {
+  const foreign = valueOf(others);
+  if (foreign === undefined)
+    throw new Error('internal error: the totals of a stored counter exceed 2^53 - 1');
+  return own + foreign;
+}
+
+/** Whether a counter's value comes from its lower bound, because the totals add up to less. */
+export const isBounded = (state: CounterState): boolean =>
+  state.lowerBound > 0 && state.lowerBound > sumOf(state);
+
+/** Returns the total whose merge raises the sum of a counter's totals to `count`, or none if the sum has reached it. */
+export function differenceUpTo(state: CounterState, count: number): GCounter {
+  const lacking = count - sumOf(state);
+  return lacking > 0 ? new Map([[DIFFERENCE, (state.others.get(DIFFERENCE) ?? 0) + lacking]]) : noTotals;
+}
 
 /**
  * Returns the totals by replica id, and the lower bound under LOWER_BOUND. Both merge by taking the larger value, so
@@ -103,11 +124,7 @@ export function incremented(
     const sum = plus(value, amount);
     return sum === undefined ? undefined : { own: own + amount, suffix, others, lowerBound, value: sum };
   }
-  const foreign = valueOf(others);
-  if (foreign === undefined)
-    throw new Error('internal error: the totals of a stored counter exceed 2^53 - 1');
-  const isAhead = lowerBound > own + foreign;
-  const raisedLowerBound = isAhead ? plus(lowerBound, amount) : lowerBound;
+  const raisedLowerBound = isBounded(state) ? plus(lowerBound, amount) : lowerBound;
   if (raisedLowerBound === undefined) return undefined;
   return checked(own + amount, suffix, others, raisedLowerBound);
 }

@@ -30,6 +30,16 @@ export interface Identity {
    * for both.
    */
   readonly original?: string | undefined;
+  /** If this disk has got its totals under the plain node id from another directory, who has counted them. */
+  readonly plainOwner?: PlainOwner | undefined;
+}
+
+/** The data directory that has counted the totals under a plain node id. */
+export interface PlainOwner {
+  /** The name that those totals get at another server with the same node id. */
+  readonly source: string;
+  /** The keys of the counters in which the total under the plain node id has come from elsewhere. */
+  readonly outgrown: ReadonlySet<string>;
 }
 
 /** Returns the identity of a new data directory, which has no earlier replica ids. `nodeId` must not contain `~`. */

@@ -163,6 +163,11 @@ export class Membership {
     return [...new Set([...expected, ...this.#lastAddresses.keys()])];
   }
 
+  /** Returns the addresses at which a server is expected, but where none has identified itself yet. */
+  unidentified(): Address[] {
+    return this.expected().flatMap(({ process, address }) => (process === undefined ? [address] : []));
+  }
+
   /** Whether the server with this node id is or was a peer, as far as this server remembers. */
   hasKnown(nodeId: string): boolean {
     return this.knownNodeIds().includes(nodeId) || this.#removals.has(nodeId);

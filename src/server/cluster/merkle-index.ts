@@ -5,7 +5,13 @@
  * when it is first needed, so a server without peers never pays for it, and a start does not wait for it.
  */
 import assert from 'node:assert';
-import { type CounterState, LOWER_BOUND, partsOf, zero } from '../../common/crdt/counter-state.ts';
+import {
+  type CounterState,
+  DIFFERENCE,
+  LOWER_BOUND,
+  partsOf,
+  zero,
+} from '../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import { replicaIdOf } from '../../common/crdt/replica-id.ts';
 import { ChangeRing } from '../../common/runtime/change-ring.ts';
@@ -19,9 +25,7 @@ export const SLICE_COUNTERS = 2048;
 
 export class MerkleIndex {
   readonly tree = new MerkleTree();
-  /**
-   * The counters whose own total or lower bound has changed, in the order of the changes. These are pushed to peers.
-   */
+  /** The counters whose own total or `DIFFERENCE` has changed, in the order of the changes. These are pushed to peers. */
   readonly changes = new ChangeRing<Counter>(REMEMBERED);
   readonly #nodeId: string;
   readonly #counters: Counters;
@@ -50,7 +54,7 @@ export class MerkleIndex {
       if (this.#isComplete || counter.key <= this.#readUpTo) this.#index(counter, known, after);
       const before = known ?? zero;
       const isOurs = after.own > 0 && (after.own !== before.own || after.suffix !== before.suffix);
-      if (!isOurs && after.lowerBound === before.lowerBound) return;
+      if (!isOurs && after.others.get(DIFFERENCE) === before.others.get(DIFFERENCE)) return;
       this.changes.push(counter);
       onChange();
     });

@@ -7,13 +7,14 @@
  * This file also records what is known about each peer, and only a complete comparison proves anything. A peer confirms
  * this server's replica id when this server has seen all of the peer's totals (`#compare`). A peer is known to have all
  * of this server's increments when it has merged everything in a comparison, and has acknowledged every update since.
- * Updates do not carry the totals that this server merges from clients and other peers. Only comparisons pass those on.
+ * Updates do not carry the totals that this server merges from clients and other peers, except for `DIFFERENCE` (see
+ * lower-bounds.ts). Only comparisons pass those on.
  *
  * A peer acknowledges an update even if it cannot merge all of it, for example because of `--max-counters`. If it
  * refused the update, the sender would repeat that update forever, and send no later changes. So the peer sends a
  * `dropped` request before the acknowledgment, and its acknowledgments prove nothing until the next complete comparison.
  */
-import { ownPartsOf, type Totals } from '../../common/crdt/counter-state.ts';
+import { DIFFERENCE, LOWER_BOUND, ownPartsOf, type Totals } from '../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import { type Clock, type Timer, pause } from '../../common/runtime/clock.ts';
 import { AntiEntropy, type Exchanged } from './anti-entropy.ts';
@@ -23,7 +24,7 @@ import { MerkleIndex } from './merkle-index.ts';
 import { DIGEST_CHARS } from './merkle-tree.ts';
 import type { AskPeer, Message, RequestBody, ResponseBody } from './messages.ts';
 import type { Replica } from './replica.ts';
-import { charsOf } from './slices.ts';
+import { charsOf, fetchCounter } from './slices.ts';
 
 interface ReplicationOptions {
   readonly replica: Replica;
@@ -206,9 +207,10 @@ export class Replication {
       for (const link of links) this.#missed(link);
       return { type: 'done' };
     }
+    // A `slice` request need not be part of a comparison, so it must not postpone the next one.
+    if (body.type === 'slice') return this.#antiEntropy.slice(body);
     for (const link of links) link.comparedMs = this.#options.clock.nowMs();
     if (body.type === 'list') return this.#antiEntropy.page(body);
-    if (body.type === 'slice') return this.#antiEntropy.slice(body);
     await this.#completeIndex();
     return body.type === 'compare' ? this.#antiEntropy.differ(body) : this.#antiEntropy.entries(body);
   }
@@ -239,6 +241,11 @@ export class Replication {
     const isSettled = await isAcknowledged(new Map(), ask);
     const exchanged = await this.exchange(member, ask);
     return { ...exchanged, isAllReceived: isSettled && exchanged.isAllReceived };
+  }
+
+  /** Asks a server for all parts of one counter. Resolves with undefined if the server does not send them. */
+  fetchCounter(member: Member, key: string): Promise<GCounter | undefined> {
+    return fetchCounter(key, this.#asking(member));
   }
 
   /**
@@ -322,7 +329,10 @@ export class Replication {
     while (upTo < this.#index.changes.position && chars < MAX_UPDATE_CHARS) {
       const counter = this.#index.changes.at(++upTo);
       if (counter === undefined || totals.has(counter.key)) continue;
-      const parts = ownPartsOf(identity, counter);
+      // A lower bound must not arrive ahead of the totals below it, so only comparisons pass it on.
+      const parts = new Map([...ownPartsOf(identity, counter)].filter(([name]) => name !== LOWER_BOUND));
+      const difference = counter.others.get(DIFFERENCE);
+      if (difference !== undefined) parts.set(DIFFERENCE, difference);
       totals.set(counter.key, parts);
       chars += charsOf(counter.key, parts);
     }

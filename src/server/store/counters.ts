@@ -10,6 +10,7 @@
 import assert from 'node:assert';
 import {
   type CounterState,
+  isBounded,
   LOWER_BOUND,
   nodeCount,
   restored,
@@ -45,6 +46,7 @@ export class Counters {
   readonly #layouts = new Layouts();
   /** The open point-in-time views (see `asOfNow`), which must be notified before a counter changes. */
   readonly #pasts = new Set<PastCounters>();
+  readonly #bounded = new Set<string>();
   readonly #indexesAll: boolean;
   #observer: Observer | undefined;
   /** The largest number of totals (one per replica id) that any single counter has. */
@@ -68,6 +70,11 @@ export class Counters {
     return this.#changes.position;
   }
 
+  /** The keys of the counters whose lower bound is above the sum of their totals. */
+  get bounded(): ReadonlySet<string> {
+    return this.#bounded;
+  }
+
   get(key: string): Counter | undefined {
     return this.#find(key);
   }
@@ -83,6 +90,8 @@ export class Counters {
     const { own, suffix, others, lowerBound, value } = state;
     const nodes = nodeCount(state);
     this.mostNodes = Math.max(this.mostNodes, nodes);
+    if (isBounded(state)) this.#bounded.add(key);
+    else if (lowerBound > 0) this.#bounded.delete(key);
     // The fast path for a counter that has only this server's total, as is usual on a server without peers.
     if (lowerBound === 0 && others.size === 0)
       return this.#update(counter, value, this.#layouts.of(suffix, undefined), '');

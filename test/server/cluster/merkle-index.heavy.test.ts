@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { MerkleIndex, REMEMBERED } from '../../../src/server/cluster/merkle-index.ts';
 import { LEAVES } from '../../../src/server/cluster/merkle-tree.ts';
-import { LOWER_BOUND } from '../../../src/common/crdt/counter-state.ts';
+import { DIFFERENCE, LOWER_BOUND } from '../../../src/common/crdt/counter-state.ts';
 import type { GCounter } from '../../../src/common/crdt/g-counter.ts';
 import { leafOfKey, MemoryReplica, Side } from '../../support/cluster/memory-replica.ts';
 
@@ -202,7 +202,7 @@ test('an increment under a new replica id is pushed, even if its total equals th
   expect(index.changes.position).toBe(2);
 });
 
-test('only local increments and lower bounds are pushed to peers', async () => {
+test('only local increments, and the totals that stand for lower bounds, are pushed to peers', async () => {
   const replica = new MemoryReplica('node-1');
   let told = 0;
   const index = new MerkleIndex('node-1', replica.counters, () => told++);
@@ -210,6 +210,8 @@ test('only local increments and lower bounds are pushed to peers', async () => {
   await replica.merge(new Map([['likes', new Map([['node-2', 4]])]]));
   expect([told, index.changes.position]).toEqual([1, 1]);
   await replica.merge(new Map([['likes', new Map([[LOWER_BOUND, 40]])]]));
+  expect([told, index.changes.position]).toEqual([1, 1]);
+  await replica.merge(new Map([['likes', new Map([[DIFFERENCE, 35]])]]));
   expect([told, index.changes.position]).toEqual([2, 2]);
   expect(index.changes.at(1)?.key).toBe('likes');
 });

@@ -3,23 +3,40 @@
  *
  * 1. Every server starts successfully from whatever is on its disk, and no store fails.
  * 2. Reads of a counter from one disk never decrease, and include every increment and lower bound acknowledged there.
- * 3. No read exceeds the total of everything that has been requested so far.
+ * 3. No read exceeds the increments that have been requested so far, plus the most that one lower bound can have added.
+ *    A bound adds nothing for the increments that the members of its cluster had acknowledged before it.
  * 4. A server that has removed another does not list it as a peer until it is registered again.
  * 5. In the end, every server lists all others, and all have the same values: the acknowledged increments plus any
  *    subset of the unanswered ones. Increments on a lost disk are only required as far as a remaining disk had them.
+ * 6. No lower bound hides an increment. If a member of a cluster has answered an increment or a lower bound with some
+ *    value, every increment that begins later adds to that value.
  */
 import { formatRanges, includes, type Ranges, subsetSums } from '../../../common/sim/ranges.ts';
 import type { FinalValues } from '../server-run.ts';
 
 /** Returns the problems, one sentence each. */
 export function judgePeers(history: PeersHistory): string[] {
+  const lost = new Set(history.lostDisks.map(({ disk }) => disk));
+  const isKept: IsKept = ({ disk, answeredMs }) => answeredMs !== undefined && !lost.has(disk);
   return [
     ...history.failures,
-    ...judgeReads(history.operations),
+    ...judgeReads(history.operations, isKept),
     ...history.ghosts,
     ...judgeMembership(history),
-    ...judgeValues(history),
+    ...judgeValues(history, isKept),
   ];
+}
+
+/** Whether an operation was acknowledged by a disk that was never lost. */
+type IsKept = (operation: PeersOperation) => boolean;
+
+/** Returns the most that a lower bound may add to the increments of its counter. */
+function excessOf(sync: SyncOperation, operations: readonly PeersOperation[], isKept: IsKept): number {
+  const included = operations
+    .filter((each) => each.f === 'increment')
+    .filter((each) => each.key === sync.key && isKept(each) && sync.members.includes(each.node))
+    .filter(({ answeredMs = Infinity }) => answeredMs < sync.invokedMs);
+  return sync.lowerBound - sumOf(included);
 }
 
 /**
@@ -29,12 +46,12 @@ export function judgePeers(history: PeersHistory): string[] {
 const answerOrder = ({ f }: PeersOperation): number => (f === 'read' ? 1 : 2);
 
 /** Checks each read against the requests and acknowledgments before it. Returns a sentence for each violation. */
-function judgeReads(operations: readonly PeersOperation[]): string[] {
+function judgeReads(operations: readonly PeersOperation[], isKept: IsKept): string[] {
   const problems: string[] = [];
   const seen = new Map<string, number>();
   const acknowledged = new Map<string, number>();
   const requested = new Map<string, number>();
-  const lowerBounds = new Map<string, number>();
+  const excesses = new Map<string, number>();
   const add = (sums: Map<string, number>, name: string, amount: number): void =>
     void sums.set(name, (sums.get(name) ?? 0) + amount);
   const events = operations.flatMap((operation) => [
@@ -47,7 +64,7 @@ function judgeReads(operations: readonly PeersOperation[]): string[] {
     const { key } = operation;
     if (operation.f === 'increment') add(requested, key, operation.amount);
     if (operation.f === 'sync')
-      lowerBounds.set(key, Math.max(lowerBounds.get(key) ?? 0, operation.lowerBound));
+      excesses.set(key, Math.max(excesses.get(key) ?? 0, excessOf(operation, operations, isKept)));
   };
   const answered = (operation: PeersOperation): void => {
     const { key, disk } = operation;
@@ -62,7 +79,7 @@ function judgeReads(operations: readonly PeersOperation[]): string[] {
     seen.set(at, Math.max(before, value));
     const least = acknowledged.get(at) ?? 0;
     if (value < least) problems.push(`${read} is less than the ${least} that was acknowledged there`);
-    const most = (lowerBounds.get(key) ?? 0) + (requested.get(key) ?? 0);
+    const most = (excesses.get(key) ?? 0) + (requested.get(key) ?? 0);
     if (value > most) problems.push(`${read} is more than the ${most} that had been requested`);
   };
   for (const event of events.toSorted((a, b) => a.atMs - b.atMs || a.order - b.order)) event.happen();
@@ -78,7 +95,7 @@ function judgeMembership({ nodeIds, final }: PeersHistory): string[] {
   );
 }
 
-function judgeValues({ operations, lostDisks, final }: PeersHistory): string[] {
+function judgeValues({ operations, lostDisks, final }: PeersHistory, isKept: IsKept): string[] {
   const keys = new Set(operations.map(({ key }) => key));
   return [...keys].flatMap((key) => {
     const values = final.map((state) => valueOf(state, key));
@@ -93,7 +110,7 @@ function judgeValues({ operations, lostDisks, final }: PeersHistory): string[] {
     const syncs = ofKey.filter((operation) => operation.f === 'sync');
     return syncs.length === 0
       ? judgeSum(key, value, acceptable)
-      : judgeLowerBounds(key, value, acceptable, syncs, increments, lostDisks);
+      : judgeLowerBounds(key, value, acceptable, syncs, increments, isKept);
   });
 }
 
@@ -104,25 +121,27 @@ function judgeSum(key: string, value: number, acceptable: Ranges): string[] {
   return [`${key} is ${value} in the end; acceptable is ${formatRanges(acceptable)}`];
 }
 
-/**
- * Checks the final value of a counter on which clients also set lower bounds, so that it is not simply a sum. The value
- * must be at least the largest acknowledged bound and the sum of the acknowledged increments, and at most the largest
- * requested bound plus all increments.
- */
+/** Checks the final value of a counter on which clients also set lower bounds, so that it is not simply a sum. */
 function judgeLowerBounds(
   key: string,
   value: number,
   acceptable: Ranges,
   syncs: readonly SyncOperation[],
   increments: readonly IncrementOperation[],
-  lostDisks: readonly LostDisk[],
+  isKept: IsKept,
 ): string[] {
-  // Nothing is required of a lower bound that only a lost disk had.
-  const lost = new Set(lostDisks.map(({ disk }) => disk));
-  const kept = syncs.filter(({ disk, answeredMs }) => answeredMs !== undefined && !lost.has(disk));
-  const least = Math.max(acceptable[0]?.[0] ?? 0, ...kept.map(({ lowerBound }) => lowerBound));
-  const lowerBounds = syncs.map(({ lowerBound }) => lowerBound);
-  const most = Math.max(0, ...lowerBounds) + increments.reduce((sum, { amount }) => sum + amount, 0);
+  const kept = increments.filter(isKept);
+  const addedAfter = ({ answeredMs = Infinity }: PeersOperation): number =>
+    sumOf(kept.filter(({ invokedMs }) => invokedMs > answeredMs));
+  // A stored bound keeps its value, so it takes in the increments of the servers that have not heard of it yet. The same
+  // goes for a request that only succeeds because of such a bound.
+  const hasStoredBound = syncs.some(({ isStored }) => isStored);
+  const least = Math.max(
+    acceptable[0]?.[0] ?? 0,
+    ...syncs.filter(isKept).map((sync) => sync.lowerBound + (hasStoredBound ? 0 : addedAfter(sync))),
+    ...kept.map((each) => (each.isAlone ? 0 : (each.value ?? 0) + addedAfter(each))),
+  );
+  const most = sumOf(increments) + Math.max(0, ...syncs.map((sync) => excessOf(sync, increments, isKept)));
   if (value < least) return [`${key} is ${value} in the end, and at least ${least} was acknowledged`];
   if (value > most) return [`${key} is ${value} in the end, and no more than ${most} was requested`];
   return [];
@@ -171,12 +190,20 @@ interface Common {
 export interface IncrementOperation extends Common {
   readonly f: 'increment';
   readonly amount: number;
+  /** The counter's value in the answer. */
+  value?: number | undefined;
+  /** Whether an attempt has reached the server while it had no other members. The value can then be a lower bound. */
+  isAlone?: boolean;
 }
 
-/** A `POST /sync` request, which raises the counter to `lowerBound` if its value is smaller. */
-interface SyncOperation extends Common {
+/** A request that raises the counter to `lowerBound` if its value is smaller: `POST /sync`, or a merge with `floor`. */
+export interface SyncOperation extends Common {
   readonly f: 'sync';
   readonly lowerBound: number;
+  /** The nodes whose earlier increments must not be added on top of the bound. */
+  readonly members: readonly string[];
+  /** Whether the bound was stored as it is, by a server that was alone or that acted like an earlier release. */
+  readonly isStored: boolean;
 }
 
 interface ReadOperation extends Common {

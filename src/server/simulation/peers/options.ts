@@ -43,7 +43,7 @@ type PeersFault = keyof typeof peersFaults;
 export interface PeersOptions extends ServerRunOptions<PeersFault> {
   /** The largest error in the speed of clocks: with 0.2, they run at 0.8 to 1.2 times the right speed. */
   readonly clockSkew: number;
-  /** Whether clients also set lower bounds (`POST /sync`). */
+  /** Whether clients also set lower bounds, as `POST /sync` and a merge with `floor` do. */
   readonly hasLowerBounds: boolean;
 }
 

@@ -4,6 +4,7 @@
  * Clients send requests while faults are injected. Then all faults end, the cluster gets time to recover, and the final
  * values are read.
  */
+import { LOWER_BOUND } from '../../../common/crdt/counter-state.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
 import type { Random } from '../../../common/runtime/random.ts';
@@ -12,6 +13,7 @@ import type { Nemesis } from '../../../common/sim/nemesis.ts';
 import type { Network } from '../../../common/sim/network.ts';
 import { ProcessClock } from '../../../common/sim/process-clock.ts';
 import { below, pick, streams, type Streams } from '../../../common/sim/random.ts';
+import type { Idempotency } from '../../store/store.ts';
 import { environmentOf, operateAtRate, Reasons, type ServerRunResults } from '../server-run.ts';
 import { VirtualClock } from '../../../common/sim/virtual-clock.ts';
 import {
@@ -20,6 +22,7 @@ import {
   type LostDisk,
   type PeersHistory,
   type PeersOperation,
+  type SyncOperation,
 } from './checker.ts';
 import { type Disk, Host } from './host.ts';
 import { peersFaults, type PeersOptions } from './options.ts';
@@ -37,8 +40,8 @@ export async function simulatePeers(
 /** The counters that clients use. */
 const KEYS = ['default', 'likes', 'views'];
 const MAX_AMOUNT = 5;
-/** A client's `POST /sync` raises a counter to at most this multiple of its current value. */
-const MAX_SYNC_FACTOR = 3;
+/** A client's lower bound is the value that it has just read at some server, plus one of these. */
+const RAISES = [0, 0, 1, 30];
 
 class PeersRun implements PeersControl {
   readonly #options: PeersOptions;
@@ -59,8 +62,11 @@ class PeersRun implements PeersControl {
   readonly #ghosts: string[] = [];
   readonly #failures: string[] = [];
   readonly #lostAnswers: Random;
+  readonly #bounds: Random;
   /** Whether servers begin alone, until an operator registers them. */
   readonly #beginsAlone: boolean;
+  /** Whether every server knows all others as members throughout the run. */
+  readonly #hasFixedMembers: boolean;
   /** Counts the active faults that keep each node down. A node restarts when the last of them ends. */
   readonly #down = new Reasons();
   readonly #paused = new Reasons();
@@ -70,6 +76,7 @@ class PeersRun implements PeersControl {
     this.#clock = new ProcessClock(clock);
     this.#streams = streams(options.seed);
     this.#lostAnswers = this.#streams('lost answers');
+    this.#bounds = this.#streams('lower bounds');
     const { nodeIds, clockSkew, faults } = options;
     const targets: PeersTargets = { nodeIds, nodes: this };
     const environment = environmentOf(options, peersFaults, targets, this.#clock, this.#streams);
@@ -81,6 +88,7 @@ class PeersRun implements PeersControl {
     // and its replacement could share a replica id.
     this.#beginsAlone = !faults.has('wipe') && this.#streams('joining').next() < 0.3;
     const joining = this.#beginsAlone ? 'registered' : together;
+    this.#hasFixedMembers = joining === 'configured' && !faults.has('remove');
     this.#hosts = new Map(
       nodeIds.map((nodeId) => {
         const clockRate = 1 + clockSkew * (2 * random.next() - 1);
@@ -204,16 +212,15 @@ class PeersRun implements PeersControl {
     }
   }
 
-  /** Sends one random client request, an increment, a read or a `POST /sync`, to a random node. */
+  /** Sends one random client request, an increment, a read or a lower bound, to a random node. */
   #operate(random: Random): void {
     const host = this.#host(pick(random, this.#options.nodeIds));
     const key = pick(random, KEYS);
     const choice = random.next();
     const amount = 1 + below(random, MAX_AMOUNT);
-    const factor = 1 + random.next() * (MAX_SYNC_FACTOR - 1);
     if (choice < 0.5) void this.#increment(host, key, amount);
     else if (choice < 0.95) this.#read(host, key);
-    else if (this.#options.hasLowerBounds) this.#sync(host, key, factor);
+    else if (this.#options.hasLowerBounds) this.#sync(host, key);
   }
 
   #common(host: Host, key: string) {
@@ -228,11 +235,11 @@ class PeersRun implements PeersControl {
    */
   #increment(host: Host, key: string, amount: number): Promise<void> {
     return new Promise((resolve) => {
-      host.whenRunning(({ store }) => {
+      host.whenRunning((peer) => {
         const operation: IncrementOperation = { ...this.#common(host, key), f: 'increment', amount };
         const number = this.#operations.push(operation);
         if (number % 2 === 0) this.#attempt(host, operation, `${number}`, resolve);
-        else this.#answer(operation, store.increment([{ key, amount }]), resolve);
+        else this.#answer(operation, send(peer, operation), resolve);
       });
     });
   }
@@ -247,8 +254,8 @@ class PeersRun implements PeersControl {
     const attempt = (): void => {
       if (operation.answeredMs !== undefined || host.disk !== disk) return;
       this.#clock.after(RETRY_MS, attempt);
-      host.whenRunning(({ store }) => {
-        const request = store.increment([{ key, amount }], { id, fingerprint: `${key} ${amount}` });
+      host.whenRunning((peer) => {
+        const request = send(peer, operation, { id, fingerprint: `${key} ${amount}` });
         if (this.#lostAnswers.next() < LOST_ANSWERS) request.catch(() => {});
         else this.#answer(operation, request, onAnswer);
       });
@@ -256,12 +263,31 @@ class PeersRun implements PeersControl {
     attempt();
   }
 
-  #sync(host: Host, key: string, factor: number): void {
-    host.whenRunning(({ store }) => {
-      const lowerBound = Math.ceil(valueIn(store, key) * factor);
-      const operation: PeersOperation = { ...this.#common(host, key), f: 'sync', lowerBound };
+  /**
+   * Reads a counter at some node, and sets that value or a larger one as a lower bound at `host`. Each counter gets its
+   * bounds in another way: `default` by `POST /sync`, `likes` by a merge with `floor`, and `views` as they were stored by
+   * release 1.1.25.
+   */
+  #sync(host: Host, key: string): void {
+    const other = this.#host(pick(this.#bounds, this.#options.nodeIds)).disk;
+    const lowerBound = (other.store?.counters.get(key)?.value ?? 0) + pick(this.#bounds, RAISES);
+    const parts = new Map(key === 'likes' ? other.parts(key) : []).set(LOWER_BOUND, lowerBound);
+    host.whenRunning(({ store, cluster }) => {
+      // Any server can convert a stored bound, and fetches from the members that it knows at that time.
+      const everybody = this.#hasFixedMembers ? this.#options.nodeIds : [];
+      const members = [host.nodeId, ...everybody, ...(key === 'views' ? [] : cluster.confirmations.known)];
+      const isStored = key === 'views' || !cluster.lowerBounds.exist;
+      const operation: SyncOperation = {
+        ...this.#common(host, key),
+        f: 'sync',
+        lowerBound,
+        members,
+        isStored,
+      };
       this.#operations.push(operation);
-      this.#answer(operation, store.raiseTo(key, lowerBound));
+      if (key === 'default') this.#answer(operation, store.raiseTo(key, lowerBound));
+      else if (key === 'likes') this.#answer(operation, store.merge(key, parts));
+      else this.#answer(operation, store.mergeAll(new Map([[key, parts]])));
     });
   }
 
@@ -337,6 +363,18 @@ class PeersRun implements PeersControl {
       final,
     };
   }
+}
+
+/** Sends one attempt of an increment, and records in the operation what the checker needs of it. */
+async function send(
+  { store, cluster }: Peer,
+  operation: IncrementOperation,
+  idempotency?: Idempotency,
+): Promise<void> {
+  const { key, amount } = operation;
+  operation.isAlone ||= !cluster.lowerBounds.exist;
+  const { values } = await store.increment([{ key, amount }], idempotency);
+  operation.value = values[0];
 }
 
 const valueIn = ({ counters }: Peer['store'], key: string): number => counters.get(key)?.value ?? 0;

@@ -8,14 +8,21 @@
  * HTTP handlers use the `Store` interface. The cluster uses `counters`, `identity`, `mergeAll` and
  * `useRandomReplicaId`.
  */
-import { hash as digest } from 'node:crypto';
 import { carriedOverAs } from '../../../common/crdt/carried-over.ts';
-import { type CounterState, LOWER_BOUND, type Totals, zero } from '../../../common/crdt/counter-state.ts';
-import type { GCounter } from '../../../common/crdt/g-counter.ts';
+import {
+  type CounterState,
+  differenceUpTo,
+  isBounded,
+  LOWER_BOUND,
+  type Totals,
+  zero,
+} from '../../../common/crdt/counter-state.ts';
+import { type GCounter, merge as mergeParts } from '../../../common/crdt/g-counter.ts';
 import {
   copyOf,
   type Identity,
   outgrow,
+  type PlainOwner,
   randomSuffix,
   replicaIdOf,
   withSuffix,
@@ -47,6 +54,7 @@ import type { Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
 import { DirectoryError, LostLogError } from './directory-check.ts';
 import { GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
+import { isSourceOf, plainOwnerOf, shortHash, takingOver, withLocalNames } from './plain-totals.ts';
 import { recover, type Recovered } from './recovery.ts';
 import { Rescue } from './rescue.ts';
 import { SNAPSHOT_TEMPORARY } from './snapshot.ts';
@@ -83,6 +91,19 @@ interface DiskStoreOptions {
   readonly onCommit: (increments: number, durationMs: number) => void;
 }
 
+/** What a store needs from the other members of its cluster, where a lower bound would hide increments. */
+export interface OtherMembers {
+  /** Whether the server has any other members, whether or not they answer. */
+  readonly exist: boolean;
+  /**
+   * Merges what the members have of a counter into the store. Resolves with undefined if that includes every increment
+   * that they acknowledged before the call, and otherwise with the reason. Rejects if the disk has failed.
+   */
+  collect(key: string): Promise<ApiError | undefined>;
+  /** Returns the error for an increment of a counter whose lower bound has not been converted into a total yet. */
+  refusalOfIncrement(key: string): ApiError;
+}
+
 /** The delay between attempts to write to a disk that has failed or is full. */
 const RETRY_MS = 2000;
 /**
@@ -99,6 +120,8 @@ export class DiskStore implements Store {
    * serving.
    */
   refusal: ApiError | undefined;
+  /** life.ts sets this. A store without it is alone. */
+  otherMembers: OtherMembers | undefined;
   readonly largest: Store['largest'];
   readonly #options: DiskStoreOptions;
   readonly #counters: Counters;
@@ -118,6 +141,8 @@ export class DiskStore implements Store {
   readonly #abandonedSuffixes = new Set<number>();
   #identityCommitted: Promise<void> = Promise.resolve();
   #disk: string | undefined;
+  /** Set once a counter has been found with a total under the plain node id, because the search can read all counters. */
+  #hasCountedPlain = false;
   /**
    * The timer for the next attempt to repair the write-ahead log. It is set from a failure until the repair succeeds.
    */
@@ -283,6 +308,9 @@ export class DiskStore implements Store {
       withHashes(increments),
       this.#options.limits,
     );
+    for (const [key, state] of states) {
+      if (isBounded(state) && this.otherMembers?.exist) throw this.otherMembers.refusalOfIncrement(key);
+    }
     const counted = hasCounted.filter(Boolean).length;
     if (counted === 0 && idempotency === undefined) {
       await this.#groupCommit.newestBatch?.committed;
@@ -303,11 +331,47 @@ export class DiskStore implements Store {
     return { nodeId, values, hasCounted };
   }
 
-  async merge(key: string, parts: GCounter): Promise<NamedCounter> {
+  async merge(key: string, shown: GCounter, source?: string): Promise<NamedCounter> {
     if (this.refusal !== undefined) throw this.refusal;
-    const after = this.#merge(key, parts, this.#options.limits.maxNodes);
+    const { nodeId, otherMembers } = this;
+    const owner = this.#plainOwner;
+    const isTakingOver = isSourceOf(nodeId, source) && this.#isPlainIdUnused();
+    const parts =
+      owner === undefined || isTakingOver ? shown : withLocalNames({ nodeId, owner }, key, shown, source);
+    if (parts.has(LOWER_BOUND) && otherMembers?.exist) return this.#mergeInCluster(key, parts, otherMembers);
+    const { maxNodes } = this.#options.limits;
+    return this.#whenStored(key, this.#merge(key, parts, maxNodes, isTakingOver ? source : undefined));
+  }
+
+  /** Merges parts with a lower bound, and stores a total in place of that bound (see cluster/lower-bounds.ts). */
+  async #mergeInCluster(key: string, parts: GCounter, members: OtherMembers): Promise<NamedCounter> {
+    const incomplete = this.#differenceFor(key, parts).size > 0 ? await members.collect(key) : undefined;
+    if (this.refusal !== undefined) throw this.refusal;
+    const difference = this.#differenceFor(key, parts);
+    if (difference.size > 0 && incomplete !== undefined) throw incomplete;
+    const totals = new Map([...parts].filter(([name]) => name !== LOWER_BOUND));
+    // `--max-nodes` has been checked without the difference, because it does not apply to a lower bound either.
+    return this.#whenStored(key, this.#merge(key, mergeParts(totals, difference), Infinity));
+  }
+
+  /**
+   * Returns the total that has the effect of the lower bound in `parts`, or none if that bound would not raise the value.
+   * Throws an ApiError if the merge exceeds a limit. Changes nothing.
+   */
+  #differenceFor(key: string, parts: GCounter): GCounter {
+    const before = this.#groupCommit.stateOf(key) ?? zero;
+    const { state } = merge(this.#view, key, parts, this.#options.limits, () => this.#nextIdentity());
+    return differenceUpTo(state, state.lowerBound > before.lowerBound ? state.lowerBound : 0);
+  }
+
+  async #whenStored(key: string, state: CounterState): Promise<NamedCounter> {
     await this.#groupCommit.batchOf(key)?.committed;
-    return namedCounter(this.nodeId, key, after);
+    return namedCounter(this.nodeId, key, state);
+  }
+
+  sourceOf({ key, nodes }: NamedCounter): string | undefined {
+    const owner = this.#plainOwner;
+    return nodes.has(this.nodeId) && owner?.outgrown.has(key) === false ? owner.source : undefined;
   }
 
   /**
@@ -353,7 +417,8 @@ export class DiskStore implements Store {
   }
 
   #backup(clock?: Clock): AsyncGenerator<Buffer, void, void> {
-    const { identity, counters } = this;
+    const { counters } = this;
+    const identity = { ...this.#identity, plainOwner: this.#plainOwner };
     const [idempotencyRecords, visitors] = [this.#idempotencyRecords, this.#visitors];
     const original = { identity, counters, idempotencyRecords, visitors, nowMs: () => this.#nowMs() };
     return backupOf(original, clock);
@@ -469,8 +534,11 @@ export class DiskStore implements Store {
     );
   }
 
-  /** Adds the merged counter to the open batch if it changes. Throws an ApiError. */
-  #merge(key: string, parts: GCounter, maxNodes: number): CounterState {
+  /**
+   * Adds the merged counter to the open batch if it changes. If the merge has a total under this directory's unused plain
+   * node id, the directory takes over `source` (see plain-totals.ts). Throws an ApiError.
+   */
+  #merge(key: string, parts: GCounter, maxNodes: number, source?: string): CounterState {
     // A merge can move this server's increments from an earlier replica id to the present one. If the present id is
     // abandoned, a larger total for that id would hide them.
     this.#leaveAbandonedId();
@@ -481,7 +549,7 @@ export class DiskStore implements Store {
     if (changes.size === 0) return state;
     if (identity !== undefined) {
       const past = this.replicaId;
-      this.#changeIdentity(identity);
+      this.#changeIdentity(source === undefined ? identity : takingOver(identity, source));
       this.#options.warn(
         `received a larger total for this server's replica id ${past} than its disk holds, as happens after a rollback: continuing as ${this.replicaId}`,
       );
@@ -522,6 +590,15 @@ export class DiskStore implements Store {
     // use the same name.
     const isKept = carriedOverAs(this.#identity) === this.replicaId || this.#hasCounted();
     return isKept ? withSuffix(this.#identity, suffix) : { ...this.#identity, suffix };
+  }
+
+  get #plainOwner(): PlainOwner | undefined {
+    return plainOwnerOf(this.#identity, this.#log.directory);
+  }
+
+  /** Whether the replica id is the plain node id, and nothing has been counted under it. */
+  #isPlainIdUnused(): boolean {
+    return this.#identity.suffix === 1 && !(this.#hasCountedPlain ||= this.#hasCounted());
   }
 
   /** Whether this disk has incremented any counter under its present replica id. */
@@ -615,8 +692,6 @@ export class DiskStore implements Store {
     });
   }
 }
-
-const shortHash = (text: string): string => digest('sha256', text, 'base64url').slice(0, 12);
 
 /** The system error codes for a full disk and for an exceeded quota. */
 const FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT']);

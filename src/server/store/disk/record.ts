@@ -68,10 +68,17 @@ export interface StoredIdentity extends Identity {
   readonly counted?: Totals;
 }
 
+const PlainOwner = object({ source: text, outgrown: (json) => new Set(list(json).map(text)) });
+
 const identity = codec(
   (json): StoredIdentity => {
-    const { node_id: nodeId, incarnation: suffix, earlier, counted, original } = members(json);
-    const names = { nodeId: text(nodeId), suffix: integer(suffix), original: optional(text)(original) };
+    const { node_id: nodeId, incarnation: suffix, earlier, counted, original, plain } = members(json);
+    const names = {
+      nodeId: text(nodeId),
+      suffix: integer(suffix),
+      original: optional(text)(original),
+      plainOwner: optional(PlainOwner)(plain),
+    };
     if (counted === undefined) {
       const ids = list(earlier).map(pairOf(text, listOf(text)));
       return { ...names, earlier: new Map(ids.map(([id, keys]) => [id, new Set(keys)])) };
@@ -83,9 +90,10 @@ const identity = codec(
       counted: totals,
     };
   },
-  ({ nodeId, suffix, earlier, original }) => {
+  ({ nodeId, suffix, earlier, original, plainOwner }) => {
     const ids = Array.from(earlier, ([id, keys]) => [id, [...keys]]);
-    return JSON.stringify({ node_id: nodeId, incarnation: suffix, earlier: ids, original });
+    const plain = plainOwner && { source: plainOwner.source, outgrown: [...plainOwner.outgrown] };
+    return JSON.stringify({ node_id: nodeId, incarnation: suffix, earlier: ids, original, plain });
   },
 );
 

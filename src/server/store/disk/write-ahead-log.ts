@@ -220,6 +220,11 @@ export class WriteAheadLog {
     return this.#log.identity;
   }
 
+  /** The id of the data directory (see `SegmentHead.directory`). Undefined until the first `renew` has succeeded. */
+  get directory(): string | undefined {
+    return this.#log.newest.head.directory;
+  }
+
   /** The total size of all segments, in bytes. */
   get bytes(): number {
     return this.#log.older.reduce((sum, { bytes }) => sum + bytes, this.#log.newest.content.bytes);

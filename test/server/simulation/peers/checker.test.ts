@@ -1,6 +1,7 @@
 /** Tests the checker of the cluster simulation on small histories. */
 import { expect, test } from 'vitest';
 import {
+  type IncrementOperation,
   judgePeers,
   type PeersHistory,
   type PeersOperation,
@@ -8,7 +9,7 @@ import {
 
 const common = { node: 'n0', disk: 'n0#0', key: 'default' };
 
-const increment = (invokedMs: number, answeredMs?: number): PeersOperation => ({
+const increment = (invokedMs: number, answeredMs?: number): IncrementOperation => ({
   ...common,
   f: 'increment',
   amount: 3,
@@ -61,4 +62,34 @@ test('lists the failures of servers before a wrong final value', () => {
     ...failures,
     'default is 0 in the end; acceptable is [3 3]',
   ]);
+});
+
+const sync = (atMs: number, lowerBound: number, members = ['n0']): PeersOperation => ({
+  ...common,
+  f: 'sync',
+  lowerBound,
+  members,
+  isStored: false,
+  invokedMs: atMs,
+  answeredMs: atMs + 1,
+});
+
+const allowed = (operations: readonly PeersOperation[]): number[] =>
+  Array.from({ length: 120 }, (_, value) => value).filter(
+    (value) => judgePeers(history(operations, value)).length === 0,
+  );
+
+test("a lower bound must include the members' earlier increments, and later increments must add to it", () => {
+  expect(allowed([increment(1, 2), sync(5, 100), increment(8, 9)])).toEqual([103]);
+});
+
+test('a lower bound may include or omit a concurrent increment, and one of a server that is not a member', () => {
+  expect(allowed([sync(5, 100), increment(5, 9)])).toEqual([100, 101, 102, 103]);
+  expect(allowed([increment(1, 2), sync(5, 100, ['n1'])])).toEqual([100, 101, 102, 103]);
+});
+
+test('a stored lower bound may take in later increments, but only until a member has counted on top of it', () => {
+  const stored = { ...sync(5, 100), isStored: true };
+  expect(allowed([stored, increment(8, 9)])[0]).toBe(100);
+  expect(allowed([stored, { ...increment(8, 9), value: 103 }, increment(10, 11)])).toEqual([106]);
 });

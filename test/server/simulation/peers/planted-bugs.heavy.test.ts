@@ -16,6 +16,9 @@ const firstSeeds = {
   ...Object.fromEntries(Object.keys(peersMutants).map((name) => [name, 17])),
   'scalar-maximum': 8,
   'lower-bound-as-total': 9,
+  'lower-bound-stored': 23,
+  'difference-without-fetch': 35,
+  'conversion-without-fetch': 141,
   'recovery-forgets-answers': 109,
 };
 
