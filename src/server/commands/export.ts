@@ -14,7 +14,7 @@ import { earlierTotals } from '../store/etcd/upgrade.ts';
 import { listPage } from '../store/named-counter.ts';
 import type { NamedCounter } from '../store/store.ts';
 import { csvCell, EXPORT_HEADER } from './import/counts/csv.ts';
-import { type ConnectedEtcd, connectEtcd, etcdCommandFlags, etcdCommandFrom, say } from './etcd-command.ts';
+import { type ConnectedEtcd, connectEtcd, etcdCommandFlags, etcdCommandFrom } from './etcd-command.ts';
 import { HELP_COLUMN } from './server-options.ts';
 import { prefixFlag, remoteServerFrom, urlFlags, withoutVariable } from './url-command.ts';
 
@@ -77,15 +77,10 @@ export async function exportCounters(args: string[], environment: Environment): 
 async function exportFromServer(server: RemoteServer, prefix: string, format: Format): Promise<void> {
   // Only a terminal shows the wait, because a script can take any output on stderr for a problem.
   const line = stderr.isTTY ? new StatusLine(stderr) : undefined;
-  const { isOut } = await server
+  await server
     .untilStarted((status) => line?.show(`export: waiting while the server is ${status}`))
     .finally(() => line?.erase());
   await print(server.list(prefix), format);
-  // The warning comes last, so that it does not scroll away, and so that a failed export prints only its error.
-  if (isOut)
-    say(
-      'warning: this server is out of its cluster, so its counts can be outdated; for current counts, export from a server in the cluster',
-    );
 }
 
 const PAGE_COUNTERS = 1000;

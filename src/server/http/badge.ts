@@ -5,6 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
+import { checkNotOut } from '../life.ts';
 import { ApiError } from '../store/api-error.ts';
 import { checkRead, isViewed } from './access.ts';
 import { badgeSvg } from './badge-svg.ts';
@@ -89,9 +90,10 @@ export const badge = route('GET /badge/{key}.svg', {
       200: { ...picture, headers: etagHeader },
       304: { description: 'The cached image is still current.', headers: etagHeader },
     },
-    errors: storeErrors.read,
+    errors: ['removed', ...storeErrors.read],
   },
-  async handle({ store, access }, { request, key, query: params, grant }) {
+  async handle({ store, state, access }, { request, key, query: params, grant }) {
+    checkNotOut(state);
     for (const each of [key, params.minus ?? key]) checkRead(access, grant, each);
     const [{ value }, less] = await Promise.all([
       store.read(key),
@@ -138,7 +140,8 @@ export const countView = route('GET /views/{key}.svg', {
     responses: { 200: picture },
     errors: ['forbidden', 'overflow', ...storeErrors.raiseTo],
   },
-  async handle({ store, access }, { request, key, query: params }) {
+  async handle({ store, state, access }, { request, key, query: params }) {
+    checkNotOut(state);
     const { maxCounters = Infinity } = access;
     if (!isViewed(access, key)) {
       throw new ApiError(

@@ -2,6 +2,7 @@
 import { LOWER_BOUND } from '../../common/crdt/counter-state.ts';
 import { type GCounter, isTotal } from '../../common/crdt/g-counter.ts';
 import { isObject } from '../../common/runtime/json.ts';
+import { checkNotOut } from '../life.ts';
 import { ApiError } from '../store/api-error.ts';
 import type { NamedCounter } from '../store/store.ts';
 import { checkRead } from './access.ts';
@@ -26,9 +27,10 @@ export const read = route('GET /counter/{key}', {
     summary: 'Read a counter',
     description: 'A counter that was never incremented has the value 0, and its `nodes` is empty.',
     responses: { 200: { ...json('The counter.', 'Counter', counter), canBeText: true } },
-    errors: storeErrors.read,
+    errors: ['removed', ...storeErrors.read],
   },
-  async handle({ store, access }, exchange) {
+  async handle({ store, state, access }, exchange) {
+    checkNotOut(state);
     checkRead(access, exchange.grant, exchange.key);
     const found = await store.read(exchange.key);
     return valueReply(exchange.request, found.value, counterJson(found));
@@ -74,9 +76,10 @@ export const readMany = route('GET /counters/values', {
         ],
       }),
     },
-    errors: storeErrors.read,
+    errors: ['removed', ...storeErrors.read],
   },
-  async handle({ store, access, turns }, { query, grant }) {
+  async handle({ store, state, access, turns }, { query, grant }) {
+    checkNotOut(state);
     for (const each of query.key) checkRead(access, grant, each);
     return valuesReply(
       await turns.read('keys', query.key.length, () =>
@@ -122,7 +125,15 @@ const floor = wholeNumber(
   'the floor',
   0,
   'invalid_floor',
-  'A lower bound: the value of the counter is at least this, even if its totals add up to less.',
+  'A lower bound: the counter is raised to this if its totals add up to less, as by `POST /sync`.',
+);
+
+const source = optional(
+  nameOf(
+    'the source',
+    'invalid_body',
+    'The `source` from `/counter/sync/{key}`. It keeps the totals of two standalone servers with the same node id apart.',
+  ),
 );
 
 export const merge = route('POST /counter/merge/{key}', {
@@ -132,7 +143,7 @@ export const merge = route('POST /counter/merge/{key}', {
   isWrite: true,
   body: {
     name: 'MergeRequest',
-    shape: objectOf('the body', { nodes, floor: optional(floor), key: optional(key) }),
+    shape: objectOf('the body', { nodes, floor: optional(floor), key: optional(key), source }),
     example: { nodes: { 'node-2': 3, 'node-3': 4 } },
     maxBytes: ({ maxMergeBytes }) => maxMergeBytes,
   },
@@ -151,14 +162,14 @@ export const merge = route('POST /counter/merge/{key}', {
       throw new ApiError('invalid_key', 'the key in the body differs from the key in the path');
     }
     const parts = body.floor === undefined ? body.nodes : new Map(body.nodes).set(LOWER_BOUND, body.floor);
-    return jsonReply(counterJson(await store.merge(exchange.key, parts)));
+    return jsonReply(counterJson(await store.merge(exchange.key, parts, body.source)));
   },
 });
 
 /** The maximum number of counters in one request to `/counters/merge`. */
 export const MAX_MERGES = 1000;
 
-const oneMerge = objectOf('a counter', { key, nodes });
+const oneMerge = objectOf('a counter', { key, nodes, source });
 
 const merges: Shape<readonly ReturnType<typeof oneMerge.decode>[]> = {
   schema: { type: 'array', maxItems: MAX_MERGES, items: oneMerge.schema },
@@ -196,7 +207,7 @@ export const mergeMany = route('POST /counters/merge', {
     errors: storeErrors.merge,
   },
   async handle({ store }, { body }) {
-    const merged = body.counters.map((each) => store.merge(each.key, each.nodes));
+    const merged = body.counters.map((each) => store.merge(each.key, each.nodes, each.source));
     // Wait for all merges even if one fails. Otherwise the client could retry while the store is still working on them.
     await Promise.allSettled(merged);
     return valuesReply(await Promise.all(merged));
@@ -213,13 +224,19 @@ export const sync = route('GET /counter/sync/{key}', {
     description:
       'Returns the state of a counter in the form that `/counter/merge/{key}` on another server accepts.',
     responses: {
-      200: json('The state.', 'CounterState', { key: 'likes', nodes: { 'node-1': 5, 'node-2': 3 } }),
+      200: json('The state.', 'CounterState', {
+        key: 'likes',
+        nodes: { 'node-1': 5, 'node-2': 3 },
+        source: 'node-1~q83vEjRWeJA1',
+      }),
     },
     errors: storeErrors.read,
   },
   async handle({ store }, exchange) {
     const found = await store.read(exchange.key);
-    return jsonReply(`{"key":${JSON.stringify(found.key)},${partsJson(found)}}`);
+    const name = store.sourceOf?.(found);
+    const more = name === undefined ? '' : `,"source":${JSON.stringify(name)}`;
+    return jsonReply(`{"key":${JSON.stringify(found.key)},${partsJson(found)}${more}}`);
   },
 });
 
@@ -243,9 +260,10 @@ export const count = route('GET /count', {
     description:
       'The shared counter is the counter with the key `default`, so you can also read it at `/counter/default`.',
     responses: { 200: { ...shared, canBeText: true } },
-    errors: storeErrors.read,
+    errors: ['removed', ...storeErrors.read],
   },
-  async handle({ store, access }, { request, grant }) {
+  async handle({ store, state, access }, { request, grant }) {
+    checkNotOut(state);
     checkRead(access, grant, SHARED_KEY);
     const { value } = await store.read(SHARED_KEY);
     return valueReply(request, value, countJson(store.nodeId, value));
@@ -274,12 +292,12 @@ export const syncShared = route('POST /sync', {
     summary: 'Raise the shared counter to a lower bound',
     description:
       'Raises the value to `count` if it is lower. It is safe to repeat the request. ' +
-      'In a cluster, concurrent increments at different servers can show up as one for as long as this lower bound is above ' +
-      'the sum of the totals, so do not use this route if every increment matters.',
+      'In a cluster, raising the value needs an answer from every server, and otherwise fails with `unavailable`.',
     responses: { 200: shared },
     errors: storeErrors.raiseTo,
   },
-  async handle({ store }, { body }) {
+  async handle({ store, state }, { body }) {
+    checkNotOut(state);
     const value = await store.raiseTo(SHARED_KEY, body.count);
     return jsonReply(countJson(store.nodeId, value));
   },

@@ -1,5 +1,6 @@
 /** Declares the routes that list and watch counters. */
 import { isTotal } from '../../common/crdt/g-counter.ts';
+import { checkNotOut } from '../life.ts';
 import { ApiError } from '../store/api-error.ts';
 import type { NamedCounter } from '../store/store.ts';
 import { checkReadAll, corsHeaders } from './access.ts';
@@ -84,9 +85,10 @@ export const list = route('GET /counters', {
       'until `next_cursor` is null. A page ends early when it reaches 1 MiB. With `order=value`, the response is a single ' +
       'page of the largest counters, with ties sorted by key, and all its values are from the same moment.',
     responses: { 200: json('A page.', 'CounterPage', { counters: [counter], next_cursor: 'bGlrZXM' }) },
-    errors: storeErrors.largest,
+    errors: ['removed', ...storeErrors.largest],
   },
-  async handle({ store, turns }, { query, grant }) {
+  async handle({ store, state, turns }, { query, grant }) {
+    checkNotOut(state);
     checkReadAll(grant, query.prefix);
     if (query.order === 'key') {
       // Fetch one more counter than the limit, to find out whether there is another page.
@@ -174,11 +176,14 @@ export const watch = route('GET /counters/watch', {
         example: `retry: 1000\n\nid: k3f9qz-18\ndata: ${JSON.stringify(counter)}\n\n`,
       },
     },
-    errors: ['starting', 'too_many_watchers', ...storeErrors.changesAfter],
+    errors: ['starting', 'removed', 'too_many_watchers', ...storeErrors.changesAfter],
   },
   async handle(context, { request, beginStream, query, grantNow }) {
-    const checkPermission = (): void => checkReadAll(grantNow(), query.prefix);
-    checkPermission();
+    const checkAllowed = (): void => {
+      checkReadAll(grantNow(), query.prefix);
+      checkNotOut(context.state);
+    };
+    checkAllowed();
     const { access, watchers } = context;
     const headers = { ...EVENT_STREAM, ...corsHeaders(access, request) };
     if (request.method === 'HEAD') {
@@ -192,7 +197,7 @@ export const watch = route('GET /counters/watch', {
         prefix: query.prefix,
         lastEventId,
         begin: () => beginStream(headers),
-        checkPermission,
+        checkAllowed,
       });
       return undefined;
     } catch (error) {

@@ -54,6 +54,7 @@ const CounterPage = object({
 });
 const Merged = object({ counters: listOf(object({ value: integer })) });
 const Health = object({ status: text });
+const Coded = object({ error: object({ code: text }) });
 const Refusal = object({ error: object({ message: text }) });
 
 /**
@@ -77,9 +78,9 @@ export class RemoteServer {
    *
    * Any other answer ends the wait: proxies can hide `/health`, and a server whose disk has failed can still list its
    * counters. A request without a response neither begins the wait nor ends it, so the wait outlasts a restart of the
-   * server. `isOut` is true if the server says that it is out of its cluster.
+   * server.
    */
-  async untilStarted(onWait: (status: string) => void): Promise<{ readonly isOut: boolean }> {
+  async untilStarted(onWait: (status: string) => void): Promise<void> {
     const { url, clock, random } = this.#options;
     const timeoutMs = RETRY_TIMEOUT_MS.failing;
     const untilMs = clock.nowMs() + timeoutMs;
@@ -91,7 +92,7 @@ export class RemoteServer {
       this.#agent.destroy();
       if (response !== undefined)
         status = response.status === 503 ? decoded(response, Health)?.status : undefined;
-      if (status !== 'starting' && status !== 'joining') return { isOut: status === 'out' };
+      if (status !== 'starting' && status !== 'joining') return;
       const waitMs = backoffMs(random, failures, BACKOFF);
       if (clock.nowMs() + waitMs > untilMs)
         throw new Error(
@@ -172,7 +173,8 @@ export class RemoteServer {
         const answer = status === 200 ? decoded(response, decode) : undefined;
         if (answer !== undefined) return answer;
         this.waitsFor = `${url.host} ${explained(response)}`;
-        if (![408, 429, 502, 503, 504].includes(status)) throw new Error(this.waitsFor);
+        const isRemoved = decoded(response, Coded)?.error.code === 'removed';
+        if (isRemoved || ![408, 429, 502, 503, 504].includes(status)) throw new Error(this.waitsFor);
         if (status === 429) timeoutMs = RETRY_TIMEOUT_MS.busy;
         waitMs = Math.max(waitMs, 1000 * (Number(headers['retry-after']) || 0));
       }

@@ -62,9 +62,10 @@ interface Watch {
   /** Sends the headers of the stream, and returns its response, or undefined if the request has had another answer. */
   readonly begin: () => ServerResponse | undefined;
   /**
-   * Throws if the client's token has lost its permission. It is called before each write, and an error ends the stream.
+   * Throws if the client's token has lost its permission, or if the server has been removed from its cluster. It is called
+   * in each round, and an error ends the stream.
    */
-  readonly checkPermission?: () => void;
+  readonly checkAllowed?: () => void;
 }
 
 type WatchedStore = Pick<Store, 'changesAfter'>;
@@ -82,7 +83,7 @@ type Texts = Map<number, string>;
 interface Watcher {
   readonly response: ServerResponse;
   readonly prefix: string;
-  readonly checkPermission: (() => void) | undefined;
+  readonly checkAllowed: (() => void) | undefined;
   /** The sequence number up to which the client has been sent all changes, or undefined if it needs a `reset` event. */
   position: number | undefined;
   /** The last time at which the connection's send buffer had room. Used to detect a client that has stopped reading. */
@@ -122,7 +123,7 @@ export class Watchers {
       );
     }
     this.#store = store;
-    const { prefix, checkPermission } = watch;
+    const { prefix, checkAllowed } = watch;
     const position = this.#positionFrom(watch.lastEventId);
     this.#starting++;
     let events: Events;
@@ -137,7 +138,7 @@ export class Watchers {
     const watcher: Watcher = {
       response,
       prefix,
-      checkPermission,
+      checkAllowed,
       position,
       drainedMs: nowMs,
       servedMs: nowMs,
@@ -227,9 +228,9 @@ export class Watchers {
 
   #send(watcher: Watcher, { bytes, position }: Events): void {
     try {
-      watcher.checkPermission?.();
+      watcher.checkAllowed?.();
     } catch {
-      // The token has lost its permission. End the stream; the client gets the error when it reconnects.
+      // The client gets the error when it reconnects.
       this.#watchers.delete(watcher);
       return endStream(watcher.response);
     }

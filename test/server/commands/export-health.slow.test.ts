@@ -106,7 +106,7 @@ describe.each(['starting', 'joining'])('while the server is %s, an export', (sta
   });
 });
 
-test('an export from a removed server has its counters, with one warning and status 0', async () => {
+test('an export from a removed server fails at once without output, and names /backup', async () => {
   const staying = await deaf('a');
   const removed = await deaf('b', '--peers', addressOf(staying));
   await together([staying, removed]);
@@ -114,15 +114,9 @@ test('an export from a removed server has its counters, with one warning and sta
   await staying.post('/remove-peer', { id: addressOf(removed) });
   await eventually(async () => expect(JSON.parse((await removed.get('/health')).body).status).toBe('out'));
   expect(await exportFrom(addressOf(removed))).toEqual({
-    ...COMPLETE,
-    stderr: expect.stringMatching(/^g-counter-server: warning: .*out of its cluster.*\n$/),
-  });
-});
-
-test('an export from a removed server prints only its error if it fails', async () => {
-  expect(await exportFrom(await withHealth(says('out'), [401, '']))).toMatchObject({
     status: 1,
-    stderr: expect.stringMatching(/^g-counter-server: \S+ answers 401.*\n$/),
+    stdout: '',
+    stderr: expect.stringMatching(/^g-counter-server: .*no longer part of its cluster.*GET \/backup.*\n$/),
   });
 });
 

@@ -104,6 +104,20 @@ describe('the response of a sync can be merged unchanged into the same server or
   );
 });
 
+test('two servers with the same node id that exchange their states through either route both get the sums', async () => {
+  const [a, b] = await Promise.all([startServer(), startServer()]);
+  const counts = { less: [5, 3], more: [3, 5], equal: [4, 4] } as const;
+  for (const [key, [ofA, ofB]] of Object.entries(counts)) {
+    await Promise.all([a.increment(key, ofA), b.increment(key, ofB)]);
+    const state = async (from: ServerProcess) => (await from.get(`/counter/sync/${key}`)).body;
+    for (let round = 0; round < 2; round++) {
+      await a.post(`/counter/merge/${key}`, await state(b));
+      await b.post('/counters/merge', `{"counters":[${await state(a)}]}`);
+      expect([key, (await a.read(key)).value, (await b.read(key)).value]).toEqual([key, 8, 8]);
+    }
+  }
+});
+
 test('a higher --max-nodes raises the size limit for the body of a merge', async () => {
   const wide = await startServer({ args: ['--max-nodes', '3000'] });
   const members = Array.from({ length: 3000 }, (_, n) => `"${`${n}`.padEnd(256, 'n')}":1`);

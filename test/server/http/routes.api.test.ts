@@ -129,7 +129,9 @@ describe('sync and merge', () => {
   test('a sync returns the totals by node, and merging those with other totals twice gives the same result as once', async () => {
     await server.increment('shown', 5);
     const answer = await server.get('/counter/sync/shown');
-    expect(jsonOf(answer)).toEqual({ key: 'shown', nodes: { [own]: 5 } });
+    const named = expect.stringMatching(/^node-1~[\w-]{12}$/);
+    const source = own === 'node-1' ? named : undefined;
+    expect(jsonOf(answer)).toEqual({ key: 'shown', nodes: { [own]: 5 }, source });
 
     const nodes = { [own]: 5, 'node-2': 2, 'node-3': 0 };
     const merged = { key: 'shown', value: 7, nodes: { [own]: 5, 'node-2': 2 } };

@@ -4,6 +4,7 @@
  * A check resolves with a summary, or rejects with a Failure. It may increase counters, but otherwise leaves the
  * cluster as it found it.
  */
+import { wallClockMs } from '../../../common/runtime/system.ts';
 import { type Cluster, codeOf, memberOf, until } from './cluster.ts';
 import { Failure, type Running, type Server } from './deployment.ts';
 
@@ -142,17 +143,18 @@ const discovery: Check = {
     const [first] = servers;
     const common = await commonValue(cluster);
     narrator.step('starting node-4, which has no counters and knows no address:');
-    const running = await cluster.deployment.startExtra(3, true);
-    await stoppedAfter(running, async ({ server }) => {
+    // A server that has been removed stays out of the cluster, so each run of this check needs a new node id.
+    const running = await cluster.deployment.startExtra(3, `node-4-${wallClockMs().toString(36)}`, true);
+    await removedAfter(cluster, running, async ({ server }) => {
       await knowEachOther(cluster, [...servers, server]);
       await showPeers(cluster, [server, first]);
       await showDiscovered(cluster, first, server);
       await allHave(cluster, common, [server]);
-      narrator.step('stopping node-4 again:');
+      narrator.step('stopping and removing node-4 again:');
     });
     await knowEachOther(cluster, servers, [running.server]);
     await showPeers(cluster, [first]);
-    return 'all servers found node-4, it received their count, and they noticed when it stopped';
+    return 'all servers found node-4, it received their count, and it was removed again';
   },
 };
 
@@ -172,8 +174,6 @@ const removeExistingPeer: Check = {
   async run(cluster) {
     const { servers, narrator } = cluster;
     const [first, second, third] = servers;
-    // Use a separate counter instead of the default one. test-sync may have given the default counter a lower bound,
-    // and increments on two separated servers would then both raise that bound instead of adding up.
     const key = 'test-remove-existing-peer';
     const [path, add] = [`/counter/${key}`, `/counter/incr/${key}`];
     await knowEachOther(cluster, servers);
@@ -184,13 +184,15 @@ const removeExistingPeer: Check = {
       await knowEachOther(cluster, [first, second], [third]);
       await knowEachOther(cluster, [third], [first, second]);
       await showPeers(cluster);
-      narrator.step(`${third.id} now refuses increments, and the other servers still accept them:`);
+      narrator.step(`${third.id} now refuses increments and reads, and the others keep counting:`);
       await cluster.post(first, add, { amount: 1 });
-      const refused = await cluster.ask(third, 'POST', add, { amount: 10 });
-      if (codeOf(refused) !== 'removed')
-        throw new Failure(`${third.id} was removed, but did not refuse the increment`);
+      const refusals = [
+        await cluster.ask(third, 'POST', add, { amount: 10 }),
+        await cluster.ask(third, 'GET', path),
+      ];
+      if (refusals.some((answer) => codeOf(answer) !== 'removed'))
+        throw new Failure(`${third.id} was removed, but did not refuse both requests`);
       await allHave(cluster, before + 1, [first, second], path);
-      await allHave(cluster, before, [third], path);
     } finally {
       narrator.step(`registering ${third.id} again, at ${second.id}:`);
       await cluster.ask(second, 'POST', '/register', { id: third.address });
@@ -210,10 +212,9 @@ const peers: Check = {
     const [first] = servers;
     const common = await commonValue(cluster);
     narrator.step('starting node-5, which sends no beacons and knows no address:');
-    const running = await cluster.deployment.startExtra(4, false);
-    await stoppedAfter(running, async ({ server }) => {
-      // If the servers know node-5 from an earlier test, they are still trying to reach it. Remove it so that they
-      // stop.
+    const running = await cluster.deployment.startExtra(4, 'node-5', false);
+    await removedAfter(cluster, running, async ({ server }) => {
+      // If an earlier run was interrupted, the servers are still trying to reach node-5. Remove it so that they stop.
       const removal = await cluster.ask(first, 'POST', '/remove-peer', { id: server.address });
       if (!removal.isOk && codeOf(removal) !== 'unknown_peer') throw new Failure('node-5 cannot be removed');
       await cluster.waitFor(server, '/peers', 'answers');
@@ -227,7 +228,7 @@ const peers: Check = {
       await knowEachOther(cluster, [...servers, server]);
       await showPeers(cluster, [...servers, server]);
       await allHave(cluster, common, [server]);
-      narrator.step('stopping node-5 again:');
+      narrator.step('stopping and removing node-5 again:');
     });
     await knowEachOther(cluster, servers, [running.server]);
     return 'no server knew node-5 before its registration, and all did afterwards';
@@ -251,12 +252,22 @@ const sync: Check = {
   },
 };
 
-/** Runs `body`, and then stops the server, even if `body` has failed. */
-async function stoppedAfter(running: Running, body: (running: Running) => Promise<void>): Promise<void> {
+/**
+ * Runs `body`, and then stops and removes the server, even if `body` has failed. A member that stayed behind would make
+ * the cluster refuse `POST /sync`.
+ */
+async function removedAfter(
+  cluster: Cluster,
+  running: Running,
+  body: (running: Running) => Promise<void>,
+): Promise<void> {
   try {
     await body(running);
   } finally {
     await running.stop();
+    // One request would do, but the next check could then begin before the removal has reached the other servers.
+    for (const server of cluster.servers)
+      await cluster.ask(server, 'POST', '/remove-peer', { id: running.server.address });
   }
 }
 

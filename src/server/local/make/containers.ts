@@ -111,7 +111,7 @@ export class Containers implements Deployment {
     return 'the containers have stopped';
   }
 
-  async startExtra(offset: number, usesDiscovery: boolean): Promise<Running> {
+  async startExtra(offset: number, ownNodeId: string, usesDiscovery: boolean): Promise<Running> {
     const { project, basePort } = this.#options;
     const server = this.#serverOf(offset);
     const { id } = server;
@@ -128,7 +128,7 @@ export class Containers implements Deployment {
       args.push('--volume', `${join(this.#secrets, `${file}`)}:/run/secrets/${file}:ro`);
       args.push('--env', `${variable}=/run/secrets/${file}`);
     }
-    args.push(IMAGE, '--node-id', id, '--advertise', server.address);
+    args.push(IMAGE, '--node-id', ownNodeId, '--advertise', server.address);
     if (!usesDiscovery) args.push('--disable-discovery');
     const { status, stderr } = docker(...args);
     if (status !== 0) throw new Failure(`${id} cannot be started: ${lastLineOf(stderr)}`);

@@ -34,10 +34,10 @@ export interface Deployment {
   /** Prints log lines as they are written, until the servers exit. Rejects with a Failure if no servers are running. */
   followLogs(): Promise<string>;
   /**
-   * Starts an extra server with no counters, on the base port plus `offset`. The second parameter says whether the
-   * server uses discovery, which finds peers by sending and receiving UDP beacons.
+   * Starts an extra server with no counters, on the base port plus `offset`. With discovery, the server finds
+   * its peers by sending and receiving UDP beacons.
    */
-  startExtra(offset: number, usesDiscovery: boolean): Promise<Running>;
+  startExtra(offset: number, ownNodeId: string, usesDiscovery: boolean): Promise<Running>;
 }
 
 /** The number of consecutive ports needed: three for the servers, and two for the extra servers that tests start. */

@@ -102,12 +102,12 @@ export class Processes implements Deployment {
     return 'stopped following the log';
   }
 
-  async startExtra(offset: number, usesDiscovery: boolean): Promise<Running> {
+  async startExtra(offset: number, ownNodeId: string, usesDiscovery: boolean): Promise<Running> {
     const { basePort } = this.#options;
     const [port, id] = [basePort + offset, nodeId(offset)];
     if ((await portsInUse([port])).length > 0) throw new Failure(`port ${port} for ${id} is in use`);
     const dataDir = mkdtempSync(join(tmpdir(), 'g-counter-make-'));
-    const options = ['--node-id', id, '--data-dir', dataDir, '--cluster', `local-${basePort}`];
+    const options = ['--node-id', ownNodeId, '--data-dir', dataDir, '--cluster', `local-${basePort}`];
     // Only Linux delivers discovery beacons over the loopback device, so on other systems the server is given a peer.
     if (!usesDiscovery) options.push('--disable-discovery');
     else if (process.platform !== 'linux') options.push('--peers', `127.0.0.1:${basePort}`);

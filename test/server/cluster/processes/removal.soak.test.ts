@@ -40,7 +40,7 @@ test('a removed server refuses increments and stays out of all peer lists despit
 
   await Promise.all([a, b].map((server) => add(server)));
   expect(errorOf(await c.post('/increment'))).toBe('503 removed');
-  await eventually(async () => expect(await countsOf(all)).toEqual([32, 32, 30]));
+  await agree([a, b], 32);
   const heard = await Promise.all([beaconHeard(a, c), beaconHeard(b, c)]);
   let isOut = true;
   await eventually(async () => {
@@ -51,7 +51,7 @@ test('a removed server refuses increments and stays out of all peer lists despit
   });
   expect(isOut).toBe(true);
   await eventually(async () => expect(await allPeersOf(all)).toEqual(apart()));
-  expect(await countsOf(all)).toEqual([32, 32, 30]);
+  expect([...(await c.sync('default')).values()]).toEqual([10, 10, 10]);
 
   await eventually(async () => expect((await b.post('/register', { id: addressOf(c) })).status).toBe(200));
   await together(all);

@@ -58,7 +58,7 @@ async function responseIn(situation: Situation, example: Request, isOfCluster: b
   const cluster = isOfCluster ? await situation.cluster?.() : undefined;
   const { server, port } = await openHttpServer(timeouts, options, host);
   if (store !== undefined)
-    server.serve({ store: await store, cluster: cluster?.one.cluster, state: 'serving' });
+    server.serve({ store: await store, cluster: cluster?.one.cluster, state: situation.state ?? 'serving' });
   if (earlier !== undefined) await exchangeBytes({ port }, textOf(earlier));
   const asked = change(example);
   const to = host === undefined ? { port } : { port, host };

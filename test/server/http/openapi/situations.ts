@@ -31,6 +31,7 @@ export interface Situation {
   readonly store?: Promise<Store> | undefined;
   /** Creates the cluster, for requests about the cluster. Undefined for a server that has no peers. */
   readonly cluster?: () => Promise<TestedCluster>;
+  readonly state?: 'out';
   /** A request to send first. */
   readonly earlier?: Request;
   /** Turns a valid request into the request to send, or into the raw text to send. */
@@ -222,7 +223,7 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
   other_server: () => usual(withHeaders({ 'idempotency-key': 'k3f9qz;at=q83vEjRWeJA1;n=17;done=15' })),
   overflow: refusing('overflow'),
   read_only: refusing('read_only'),
-  removed: refusing('removed'),
+  removed: () => ({ ...refusing('removed')(), state: 'out' }),
   starting: () => ({ store: undefined }),
   timeout: () => ({
     store: usualStore(),
