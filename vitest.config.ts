@@ -102,7 +102,7 @@ function projectOf(name: string, suite: Suite): TestProjectInlineConfiguration {
 /** The slowest files of their suites. Vitest would otherwise estimate a file's duration from its size. */
 const LONGEST: readonly RegExp[] = [
   /\/(?:node\/(?:store|replay|process)|disk\/crash|smoke)\.test\./,
-  /\/(?:(?:diagnoses|import|oracle|etcd-upgrade|installed)\.soak|import-file)\./,
+  /\/(?:(?:diagnoses|import|oracle|etcd-upgrade|installed)\.soak|import-file|stored\/disk)\./,
   /\/(?:planted-bugs|traces|(?:client|likes)\.browser)\./,
 ];
 
