@@ -24,10 +24,6 @@ export const replaceControls = (text: string, kept = ''): string =>
     kept.includes(character) ? character : '\ufffd',
   );
 
-/**
- * Quotes a word, if necessary, so that a shell takes it as one argument. `escape` prepares the word for single quotes.
- */
-export const shellWord = (
-  word: string,
-  escape = (text: string): string => text.replaceAll("'", String.raw`'\''`),
-): string => (/^(?!=)[\w./:=,@%+-]+$/.test(word) ? word : `'${escape(word)}'`);
+/** Quotes a word, if necessary, so that a shell takes it as one argument. */
+export const shellWord = (word: string): string =>
+  /^(?!=)[\w./:=,@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
