@@ -15,7 +15,7 @@ export interface IncrementOptions extends CallOptions {
   readonly once?: string;
   /**
    * A unique id for this increment, of 1 to 255 printable ASCII characters. Calls with the same key count once, even
-   * from different processes, under the conditions in docs/server.md#when-counts-are-exact. In a cluster, the calls
+   * from different processes, under the conditions in docs/exact-counts.md. In a cluster, the calls
    * must reach the same server. Use a key if your program can repeat a call. The client's own retries are safe without
    * it.
    */

@@ -37,7 +37,7 @@ export const idempotencyKeyHeader: Omit<Parameter, 'decode'> = {
   errors: ['invalid_idempotency_key', 'idempotency_key_reused', 'other_server', 'too_many_idempotency_keys'],
   description:
     'A text that no other increment has, such as a UUID. A request that is repeated with the same key is counted once, ' +
-    'and gets the response of the first, under the conditions in `docs/server.md#when-counts-are-exact`. ' +
+    'and gets the response of the first, under the conditions in `docs/exact-counts.md`. ' +
     'Forms and beacons can put the key into the query, as `idempotency_key`.',
 };
 

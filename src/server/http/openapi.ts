@@ -64,7 +64,7 @@ HEAD works wherever GET does. An unknown path gets 404 \`not_found\`. An unsuppo
 
 An increment whose response was lost may have been counted. To make retries safe, send a unique \`Idempotency-Key\`
 with each increment, and the same key with each retry. The manual lists the conditions under which no increment is lost
-or counted twice, in \`docs/server.md#when-counts-are-exact\`.`;
+or counted twice, in \`docs/exact-counts.md\`.`;
 
 const tags: Readonly<Record<RouteDocs['tag'], string>> = {
   Counters: 'Increment, read, list and merge counters by key.',
