@@ -110,8 +110,8 @@ const idempotencyRecord = codec(
 );
 
 /**
- * Encodes the counter values of an idempotency record. A short list is written as a JSON array, which is the only form
- * in older logs. A long list stays packed (see packed-integers.ts), and is written as a Base64 string.
+ * Encodes the counter values of an idempotency record. A short list is written as a JSON array. A long list
+ * stays packed (see packed-integers.ts), and is written as a Base64 string.
  */
 const encodeValues = (values: string): string =>
   values.length > LISTED_BYTES
@@ -138,7 +138,7 @@ const LogRecord = object({
   outgrown: optional(listOf(pairOf(text, text))),
   /** The remembered results of requests, by idempotency key, so that retries are recognized after a restart. */
   idempotencyRecords: as('answers', optional(mapOf(text, idempotencyRecord))),
-  /** The visitors that were counted, as concatenated entries (see visitors.ts). Older versions ignore this field. */
+  /** The visitors that were counted, as concatenated entries (see visitors.ts). */
   visitors: as('visits', optional(text)),
   /** Visitor entries in the shorter format that older versions wrote. `fromEarlier` converts them. */
   earlierVisitors: as('visitors', optional(text)),

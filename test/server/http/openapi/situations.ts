@@ -41,7 +41,7 @@ export interface Situation {
 /** Opens a disk store on in-memory files, adds slots as on etcd, and replaces the given methods. */
 const usualStore = async (limits: Partial<StoreLimits> = {}, methods: object = {}): Promise<Store> =>
   Object.assign(await openStore(limits, new MemoryFiles()), {
-    slots: async () => [{ slot: 'node-1', heldBy: '192.0.2.1:8080', isRetired: false }],
+    slots: async () => [{ slot: 'node-1', heldBy: '192.0.2.1:8080' }],
     ...methods,
   });
 
