@@ -44,7 +44,7 @@ export function decodeMessage(line: string): Message | string {
 
 /** Whether a line of a fixture is blank or a `#` comment. A line that is too long is neither, because it has been cut. */
 export const isBlankOrComment = (line: string): boolean =>
-  line.length <= MAX_LINE_CHARS && /^\s*(?:#|$)/.test(line);
+  !line.startsWith('{') && line.length <= MAX_LINE_CHARS && /^\s*(?:#|$)/.test(line);
 
 function isMessage(json: unknown): json is Message {
   return (

@@ -17,7 +17,8 @@ export const MAX_DEPTH = 1000;
 
 /** Whether a text nests brackets and braces more than `MAX_DEPTH` levels deep. The text need not be valid JSON. */
 export function isTooDeep(text: string): boolean {
-  if (text.length <= MAX_DEPTH) return false;
+  // Counting is many times faster than the loop below, and few texts have that many brackets at all.
+  if (text.length <= MAX_DEPTH || countOf('{', text) + countOf('[', text) <= MAX_DEPTH) return false;
   let depth = 0;
   let isInString = false;
   for (let at = 0; at < text.length && depth <= MAX_DEPTH; at++) {
@@ -29,6 +30,12 @@ export function isTooDeep(text: string): boolean {
     else if (next === CLOSE_BRACE || next === CLOSE_BRACKET) depth--;
   }
   return depth > MAX_DEPTH;
+}
+
+function countOf(character: string, text: string): number {
+  let count = 0;
+  for (let at = text.indexOf(character); at !== -1; at = text.indexOf(character, at + 1)) count++;
+  return count;
 }
 
 /**
