@@ -13,7 +13,7 @@ export const MIN_SECRET_CHARS = 16;
 const MAX_SECRET_CHARS = 256;
 
 const BEARER_TOKEN = /^[\w.~+/-]+=*$/;
-/** Other languages begin a comment like this. A token that is commented out in that way must not work as a token. */
+/** Matches the comment markers of other languages. A token that is commented out with one must not work as a token. */
 const FOREIGN_COMMENT = /^(?:\/\/|--)/;
 
 const HOW_TO_CREATE = 'create a secret with openssl rand -hex 32';
@@ -60,7 +60,7 @@ export const secretsFlag = (usage: string, help: string, variable: string, kind:
       return text;
     }),
   ),
-  // This turns off the usual check of variables for quotes and comments, which would mistake a line with a comment.
+  // Other variables get a warning if their value has quotes or a `#`. This variable may have comments, so it gets none.
   warningOf: () => undefined,
 });
 

@@ -30,7 +30,10 @@ export interface Identity {
    * for both.
    */
   readonly original?: string | undefined;
-  /** If this disk has got its totals under the plain node id from another directory, who has counted them. */
+  /**
+   * The data directory that originally counted this disk's totals under the plain node id, if that was another
+   * directory, as after a restore (see server/store/disk/plain-totals.ts).
+   */
   readonly plainOwner?: PlainOwner | undefined;
 }
 
@@ -38,7 +41,7 @@ export interface Identity {
 export interface PlainOwner {
   /** The name that those totals get at another server with the same node id. */
   readonly source: string;
-  /** The keys of the counters in which the total under the plain node id has come from elsewhere. */
+  /** The keys of the counters whose total under the plain node id was merged from another server, not counted there. */
   readonly outgrown: ReadonlySet<string>;
 }
 

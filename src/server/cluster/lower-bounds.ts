@@ -34,7 +34,7 @@ interface LowerBoundsOptions {
   readonly warn: Log;
 }
 
-/** The counters that one round has fetched. */
+/** The result of one round, in which this server fetches a set of counters from every member. */
 interface Fetched {
   readonly totals: Totals;
   /** The members that have not answered: their node ids, or their addresses if those are unknown. */
@@ -134,7 +134,8 @@ export class LowerBounds implements OtherMembers {
   async #fetchRound(keys: ReadonlySet<string>): Promise<Fetched> {
     const { membership } = this.#options;
     const known = membership.knownNodeIds();
-    // A silent member may be back without our noticing, and a member may be at an address that we have just learned.
+    // First contact the members that are not peers at the moment. A silent member may have come back since its last
+    // ping, and an address that has not been verified yet may belong to a member that has moved.
     const silent = membership.expected().filter(isAway);
     const unchecked = [...membership.members].filter(({ state }) => state === 'candidate');
     await Promise.all([...new Set([...silent, ...unchecked])].map((each) => membership.isStillPeer(each)));
@@ -174,7 +175,7 @@ export class LowerBounds implements OtherMembers {
   }
 }
 
-/** Returns the error for `what`, which begins a sentence, and which has to wait for the members in `absent`. */
+/** Returns an error which says that an action has to wait for the members in `absent`. `what` names that action. */
 function unavailable(what: string, absent: readonly string[]): ApiError {
   const needs = `${what} needs an answer from every server of the cluster`;
   if (absent.length === 0) return new ApiError('unavailable', `${needs}: try again in a second`);

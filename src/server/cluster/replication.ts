@@ -329,7 +329,8 @@ export class Replication {
     while (upTo < this.#index.changes.position && chars < MAX_UPDATE_CHARS) {
       const counter = this.#index.changes.at(++upTo);
       if (counter === undefined || totals.has(counter.key)) continue;
-      // A lower bound must not arrive ahead of the totals below it, so only comparisons pass it on.
+      // An update leaves out the lower bound, so that a peer does not get the bound before the totals that it includes.
+      // Comparisons send the whole counter, with its bound.
       const parts = new Map([...ownPartsOf(identity, counter)].filter(([name]) => name !== LOWER_BOUND));
       const difference = counter.others.get(DIFFERENCE);
       if (difference !== undefined) parts.set(DIFFERENCE, difference);

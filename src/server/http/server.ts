@@ -122,7 +122,7 @@ export class HttpServer {
   /** Undefined while the server starts. */
   #served: Served | undefined;
   #isStopping = false;
-  /** Whether other machines reach the server. Known only when it listens, because its host can be a name. */
+  /** Whether other machines can reach the server. This is only known once it listens, because `--host` can be a name. */
   #isReachable = false;
 
   constructor(options: ServerOptions) {

@@ -85,12 +85,15 @@ const pause = (): Promise<void> => new Promise(afterThisTurn);
 const nowMs = (): number => systemClock.nowMs();
 
 /**
- * Makes sure that the directory has a random replica id of its own, and returns the directory as it is afterward.
+ * Gives the data directory a new, random replica id, unless it has one that no other directory uses. Returns the
+ * directory as it is afterward.
  *
- * Only a random id is unique across machines, because two machines can have the same node id and even data files with
- * the same fingerprints. A directory that has no such id, or that is a copy of another directory, gets a new id, just
- * as it would on joining a cluster. The id is written to disk before etcd gets any totals under it, so a repeated
- * import uses the same id.
+ * etcd keeps the larger of two totals with the same name. If two directories were both imported as `node-1`, the smaller
+ * total would be lost, so each directory needs a name that is unique across machines. A copy of a directory has the id of
+ * its original, so it gets a new id too.
+ *
+ * The id is written to the directory before etcd gets any totals. A repeated import therefore uses the same id, and
+ * counts nothing twice.
  */
 async function withOwnReplicaId(files: Files, found: Directory): Promise<Directory> {
   if (found.isUnique) return found;

@@ -265,7 +265,7 @@ async function removedAfter(
     await body(running);
   } finally {
     await running.stop();
-    // One request would do, but the next check could then begin before the removal has reached the other servers.
+    // Send the removal to every server, or the next check could begin before the removal has spread to all of them.
     for (const server of cluster.servers)
       await cluster.ask(server, 'POST', '/remove-peer', { id: running.server.address });
   }

@@ -63,7 +63,8 @@ export class Host {
     this.#gate.pass(() => {
       if (asked === undefined || this.#process !== asked) return;
       const { waiting } = asked.store.statistics;
-      // Besides the clients' requests, a server has at most one write of its own waiting, such as its limits.
+      // Check for a memory leak: each write that waits for etcd must belong to a request that is still open. One more
+      // write is allowed, because the server also writes entries of its own, such as the settings of its limits.
       if (waiting > asked.open + 1)
         this.#options.onFailure(`${this.name} keeps writes in memory after their requests have ended`);
       asked.open++;

@@ -350,7 +350,7 @@ export class DiskStore implements Store {
     const difference = this.#differenceFor(key, parts);
     if (difference.size > 0 && incomplete !== undefined) throw incomplete;
     const totals = new Map([...parts].filter(([name]) => name !== LOWER_BOUND));
-    // `--max-nodes` has been checked without the difference, because it does not apply to a lower bound either.
+    // The total `DIFFERENCE` may exceed `--max-nodes`, because that limit does not count the bound that it replaces.
     return this.#whenStored(key, this.#merge(key, mergeParts(totals, difference), Infinity));
   }
 

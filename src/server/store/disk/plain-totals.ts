@@ -55,7 +55,8 @@ export function withLocalNames(
   const theirName = isSourceOf(nodeId, source) && source !== owner.source && !isOutgrown ? source : nodeId;
   const renamed = new Map<string, number>();
   for (const [name, total] of parts) {
-    // The plain name of an outgrown counter has another server's total, and ours has moved to a random replica id.
+    // In an outgrown counter (see `Identity.earlier`), this directory's total has moved to a random replica id, and the
+    // plain node id holds another server's total. Merging our own total back in would count it twice.
     if (name === owner.source && isOutgrown) continue;
     const local = name === owner.source ? nodeId : name === nodeId ? theirName : name;
     renamed.set(local, Math.max(total, renamed.get(local) ?? 0));

@@ -91,8 +91,11 @@ export interface IncrementRequest {
   /** The increments. In each one, `once` holds the hash of the visitor id instead of the id itself. */
   readonly increments: readonly Increment[];
   /**
-   * The idempotency key and fingerprint, if the request has a key. `formerId` only appears in entries that version
-   * 0.2.0 wrote. It is the same key without the prefix that identifies the token.
+   * The request's idempotency key (`id`) and a hash of its content (`fingerprint`), or undefined if it has no key.
+   *
+   * For a restricted token, `id` also identifies the token. The records that were copied from the old layout (see
+   * upgrade.ts) have only the plain key, so version 0.2.0 wrote that key too, as `formerId`, to recognize a retry across
+   * the upgrade. Servers do not write `formerId`, but must apply stored entries that have it.
    */
   readonly idempotency: (Idempotency & { readonly formerId?: string | undefined }) | undefined;
 }

@@ -35,7 +35,7 @@ export interface Counts {
   readonly reading: readonly string[];
   /** Lines for the user about other possible problems in the file. Most of them begin with "warning:". */
   readonly remarks: readonly string[];
-  /** The warnings that a count may be too large, as that of a row of totals is. `--yes` alone does not accept them. */
+  /** The warnings that a count may be too large, such as for a row of totals. `--yes` alone does not accept them. */
   readonly overcountWarnings: readonly string[];
 }
 
