@@ -43,7 +43,7 @@ function script(env: Record<string, string>, ...args: string[]): SpawnSyncReturn
   });
 }
 
-test("passes its arguments unchanged to the program in MAELSTROM, and exits with that program's status", () => {
+test("the script passes its arguments unchanged to the program in MAELSTROM, and exits with that program's status", () => {
   const args = ['test', '-w', 'g-counter', '--bin', 'a path', '--time-limit', '10', '--', '', '*'];
   launcher('a path');
   const { status, stdout } = script({ MAELSTROM: launcher('maelstrom') }, ...args);
@@ -53,7 +53,7 @@ test("passes its arguments unchanged to the program in MAELSTROM, and exits with
   expect(status).toBe(7);
 });
 
-test('runs the standard g-counter challenge if it gets no arguments', () => {
+test('the script runs the standard g-counter challenge if it gets no arguments', () => {
   const { stdout } = script({ MAELSTROM: launcher('maelstrom') });
   expect(stdout.replaceAll(/[<>]/g, '').split('\n').slice(1).join(' ').trim()).toBe(
     `test -w g-counter --bin ${realpathSync('bin/g-counter')} --node-count 3 --rate 100 --time-limit 20 --nemesis partition`,
@@ -61,7 +61,7 @@ test('runs the standard g-counter challenge if it gets no arguments', () => {
 });
 
 test.each(['explain', 'simulate', 'compare', 'replay'])(
-  "runs the command %s with the workbench, in the caller's directory and after building, even if MAELSTROM is set",
+  "the script runs the command %s with the workbench, in the caller's directory and after building, even if MAELSTROM is set",
   (command) => {
     const path = project(`for ${command}`);
     writeFileSync(join(path, 'bin/g-counter-workbench'), '#!/bin/sh\necho "$PWD:" "$@"\n');
@@ -147,11 +147,11 @@ describe('with the workbench as its engine', () => {
     ready = project('ready');
   });
 
-  test('runs the standard challenge with --check strict if it gets no arguments', () => {
+  test('the script runs the standard challenge with --check strict if it gets no arguments', () => {
     expect(onWorkbench(join(ready, 'maelstrom.sh')).said).toMatch(CHALLENGE);
   });
 
-  test('passes its arguments on unchanged', () => {
+  test('the script passes its arguments on to the workbench unchanged', () => {
     const args = ['test', '-w', 'g-counter', '--bin', 'x'];
     expect(onWorkbench(join(ready, 'maelstrom.sh'), args).said).toBe(args.join(' '));
   });
@@ -174,14 +174,14 @@ describe('when it is called from outside its checkout', () => {
   });
 
   test.each(['absolute', 'links/relative', 'twice', 'folder/maelstrom.sh', 'deep/er/links/relative'])(
-    'finds its own checkout through the symbolic link %s',
+    'the script finds its own checkout through the symbolic link %s',
     (link) => {
       expect(onWorkbench(join(stranger, link)).said).toMatch(CHALLENGE);
     },
   );
 
   test.each(['two words', 'line\nfeeds\n\n', '-P', "it's $HOME"])(
-    'finds its own checkout in a folder named %j',
+    'the script finds its own checkout in a folder named %j',
     (name) => {
       const folder = join(directory, 'odd');
       mkdirSync(join(folder, `links ${name}`), { recursive: true });
@@ -211,7 +211,7 @@ describe('when it is called from outside its checkout', () => {
     }
 
     test.each(['maelstrom.sh', 'link'])(
-      "tests its own checkout's node if %s gets no arguments",
+      "the script tests its own checkout's node if %s gets no arguments",
       (command) => {
         expect(testedFrom([], command)).toBe('our node');
         expect(testedFrom(['bin/g-counter'], command)).toBe('our node');
@@ -219,7 +219,7 @@ describe('when it is called from outside its checkout', () => {
     );
 
     test.each(['maelstrom.sh', 'link'])(
-      "tests the caller's node if %s gets --bin bin/g-counter, although its checkout has such a file too",
+      "the script tests the caller's node if %s gets --bin bin/g-counter, although its checkout has such a file too",
       (command) => {
         expect(testedFrom(['bin/g-counter'], command, 'test', '--bin', 'bin/g-counter')).toBe(
           "the caller's node",
@@ -227,12 +227,12 @@ describe('when it is called from outside its checkout', () => {
       },
     );
 
-    test("never tests its checkout's node in place of a --bin that the caller lacks", () => {
+    test("the script never tests its checkout's node in place of a --bin that the caller lacks", () => {
       expect(testedFrom([], 'link', 'test', '--bin', 'bin/g-counter')).toBe('');
     });
 
     test.each(['', 'test -w echo', 'test --challenge 5b ./my-node', 'serve'])(
-      `runs the arguments "%s" in the caller's folder, so that store/ is there`,
+      `the script runs the arguments "%s" in the caller's folder, so that store/ is there`,
       (command) => {
         const path = project(`paths of ${command.replaceAll('/', ' ')} on ${ENGINE}`);
         const engine = join(path, 'bin/g-counter-workbench');
@@ -248,7 +248,7 @@ describe('when it is called from outside its checkout', () => {
   });
 
   test.each([['--bin', 'bin/g-counter'], ['--bin=bin/g-counter']])(
-    'does not start Maelstrom if the caller lacks the file in %s, and names the folder in which it has looked',
+    'the script does not start Maelstrom if the caller lacks the file in %s, and names the folder in which it has looked',
     (...bin) => {
       expect(script({ MAELSTROM: launcher('maelstrom') }, 'test', ...bin)).toMatchObject({
         status: 255,
@@ -258,12 +258,12 @@ describe('when it is called from outside its checkout', () => {
     },
   );
 
-  test('finds its own checkout through a link whose name looks like a flag', () => {
+  test('the script finds its own checkout through a link whose name looks like a flag', () => {
     symlinkSync('absolute', join(stranger, '-n'));
     expect(onWorkbench('sh', ['--', '-n'], {}, stranger).said).toMatch(CHALLENGE);
   });
 
-  test('finds its own checkout through a link on the PATH', () => {
+  test('the script finds its own checkout through a link on the PATH', () => {
     const PATH = `${stranger}:${offline()}:${process.env['PATH'] ?? ''}`;
     expect(onWorkbench('twice', [], { PATH }).said).toMatch(CHALLENGE);
   });
@@ -292,7 +292,7 @@ describe('in a checkout that is already built, whatever its modification times a
     ['whose sources are newer than the build', (path) => touch(path, 'src/build/build.mjs')],
     ['without node_modules', (path) => removeFrom(path, 'node_modules')],
   ] satisfies [string, (path: string) => void][])(
-    'runs without installing or building in a copy %s',
+    'the script runs without installing or building in a copy of a built checkout %s',
     (name, change) => {
       const copy = join(directory, `copy ${name}`);
       spawnSync('cp', ['-r', project(`original ${name}`), copy]);
@@ -310,7 +310,7 @@ describe('in a checkout that is not ready to run', () => {
     ['a source has changed but has an old modification time', 'src/other.mjs', '// new\n'],
     ['a bundle is missing', 'dist/g-counter.cjs', undefined],
     ['the last build did not finish', 'dist/sources.sha256', undefined],
-  ])('rebuilds without installing anything if %s', (name, file, content) => {
+  ])('the script rebuilds without installing anything if %s', (name, file, content) => {
     const path = project(`changed ${name}`);
     if (content === undefined) rmSync(join(path, file));
     else {
@@ -322,7 +322,7 @@ describe('in a checkout that is not ready to run', () => {
     );
   });
 
-  test('installs only esbuild in a fresh clone, in the version of the lock file, and then builds', () => {
+  test('the script installs only esbuild in a fresh clone, in the version of the lock file, and then builds', () => {
     const path = project('new');
     for (const old of ['node_modules', 'dist/g-counter.cjs']) rmSync(join(path, old), { recursive: true });
     writeFileSync(
@@ -349,7 +349,7 @@ describe('in a checkout that is not ready to run', () => {
   ];
 
   test.each(withoutTool)(
-    'runs npm ci if %s, and restores node_modules when npm ci fails',
+    'the script runs npm ci if %s, and restores node_modules when npm ci fails',
     (name, file, content) => {
       const path = project(`old ${name}`);
       writeFileSync(join(path, file), content);
@@ -365,7 +365,7 @@ describe('in a checkout that is not ready to run', () => {
     { NODE_ENV: 'production' },
     { npm_config_omit: 'dev optional' },
     { npm_config_production: 'true' },
-  ])('installs the build tools with the real npm even if the environment has %j', (env) => {
+  ])('the script installs the build tools with the real npm even if the environment has %j', (env) => {
     const path = project(`production ${Object.keys(env).join()}`);
     for (const old of ['node_modules/tool', 'dist']) rmSync(join(path, old), { recursive: true });
     mkdirSync(join(path, 'tool'));
@@ -459,7 +459,7 @@ describe('on a machine with Java', () => {
 
   describe.each(SOURCES)('and with Maelstrom from %s', (source) => {
     test.each([0, 1, 2, 255])(
-      'runs only Maelstrom if nothing is missing, and exits with its status %i',
+      'the script runs only Maelstrom if nothing is missing, and exits with its status %i',
       (verdict) => {
         const { status, stdout, stderr } = machine(source)({ VERDICT: String(verdict) });
         expect([status, stderr]).toEqual([verdict, '']);
@@ -480,14 +480,14 @@ describe('on a machine with Java', () => {
         { launcher: BROKEN },
         'does not start: Unable to access jarfile; it needs',
       ],
-    ])('runs the challenge on the workbench if %s, and says why', (_, programs, reason) => {
+    ])('the script runs the challenge on the workbench if %s, and says why', (_, programs, reason) => {
       expect(reasonIn(machine(source, programs)())).toContain(reason);
     });
 
     test.each<[what: string, env: Record<string, string>, args: string[]]>([
       ['ENGINE', { ENGINE: 'maelstrom' }, []],
       ['arguments', {}, ['test', '-w', 'echo']],
-    ])('only names a missing tool if the user has given %s', (_, env, args) => {
+    ])('the script only names a missing tool if the user has given %s', (_, env, args) => {
       const { stdout, stderr } = machine(source, { git: undefined })(env, ...args);
       expect(stdout).toMatch(/^engine: Maelstrom \(.*\)\nMaelstrom ran test\n$/);
       expect(stderr).toBe('maelstrom.sh: warning: to use Maelstrom, install git\n');
@@ -495,7 +495,7 @@ describe('on a machine with Java', () => {
   });
 
   test.each([[[]], [['test']]])(
-    'trusts a launcher on the PATH that brings its own tools (arguments: %j)',
+    'the script trusts a launcher on the PATH that brings its own tools (arguments: %j)',
     (args) => {
       const run = machine('the PATH', { java: undefined, gnuplot: undefined, git: undefined });
       expect(run({}, ...args)).toMatchObject({
@@ -506,7 +506,7 @@ describe('on a machine with Java', () => {
   );
 
   test.each(SOURCES)(
-    'says how to keep Maelstrom from %s only if it may bring the missing tool itself',
+    'the script says how to keep Maelstrom from %s only if it may bring the missing tool itself',
     (source) => {
       const reason = reasonIn(machine(source, { gnuplot: undefined })());
       expect(reason?.includes('ENGINE=maelstrom')).toBe(source === 'the PATH');
@@ -514,7 +514,7 @@ describe('on a machine with Java', () => {
   );
 
   test.each(['MAELSTROM', 'MAELSTROM_JAR'])(
-    'only names a missing tool if the user has set %s',
+    'the script only names a missing tool if the user has set %s',
     (variable) => {
       const run = machine('a new download', { gnuplot: undefined });
       const { stdout, stderr } = run({ [variable]: join(run.path, 'release/maelstrom/maelstrom') });
@@ -531,15 +531,15 @@ describe('on a machine with Java', () => {
     ['cannot be unpacked', { tar: undefined }, 'needs tar and bzip2'],
     ['cannot be stored', { mkdir: 'exit 1' }, 'cannot be written'],
     ['cannot be moved into place', { mv: 'exit 1' }, 'cannot be written'],
-  ])('and a download that %s', (_, programs, reason) => {
-    test('runs the challenge on the workbench, and keeps no part of the download', () => {
+  ])('a download that %s', (_, programs, reason) => {
+    test('after a failed download, the script runs the challenge on the workbench, and keeps no part of the download', () => {
       const run = machine('a new download', programs);
       expect(reasonIn(run())).toContain(reason);
       for (const name of ['maelstrom', 'unpacked', 'release.part'])
         expect(existsSync(join(run.path, '.maelstrom', name))).toBe(false);
     });
 
-    test('fails with ENGINE=maelstrom', () => {
+    test('with ENGINE=maelstrom, the script fails if the download fails', () => {
       const { status, stdout, stderr } = machine('a new download', programs)({ ENGINE: 'maelstrom' });
       expect([status, stdout]).toEqual([1, 'engine: Maelstrom (release v0.2.4 is being downloaded)\n']);
       expect(stderr).toContain(reason);
@@ -590,7 +590,7 @@ describe('on a machine with Java', () => {
         return { run, bytes, requests, traces };
       }
 
-      test('uses the right archive at once, and reuses it in the next run', async () => {
+      test('the script uses the right archive at once, and reuses it in the next run', async () => {
         const { run, traces } = await serving([whole]);
         expect((await run()).stdout).toBe(
           'engine: Maelstrom (release v0.2.4 is being downloaded)\nMaelstrom ran test\n',
@@ -606,12 +606,12 @@ describe('on a machine with Java', () => {
         ['has one changed byte', (archive) => archive.with(3, '8'.charCodeAt(0))],
         ['is truncated', (archive) => archive.subarray(0, -1)],
         ['is too long', (archive) => Buffer.concat([archive, Buffer.of(0)])],
-      ])('neither unpacks, runs nor keeps an archive that %s', (_, change) => {
+      ])('an archive that %s, which is neither unpacked, run nor kept', (_, change) => {
         const changed: Reply = (response, archive) => response.end(change(archive));
         const hashesOf = (bytes: Buffer): string =>
           `${hash('sha256', change(bytes))} instead of ${hash('sha256', bytes)}`;
 
-        test('and the default run shows both hashes and uses the workbench', async () => {
+        test('if the archive has a wrong hash, the default run shows both hashes and uses the workbench', async () => {
           const { run, bytes, traces } = await serving([changed]);
           expect(reasonIn(await run())).toContain(hashesOf(bytes));
           expect(traces()).toEqual(['download-failed']);
@@ -621,7 +621,7 @@ describe('on a machine with Java', () => {
         test.each([
           [REQUIRED, []],
           [{}, ['test']],
-        ])('and a run with %j and the arguments %j fails', async (env, args) => {
+        ])('if the archive has a wrong hash, a run with %j and the arguments %j fails', async (env, args) => {
           const { run, bytes, traces } = await serving([changed]);
           const { status, stderr } = await run(env, ...args);
           expect([status, traces()]).toEqual([1, ['download-failed']]);
@@ -629,7 +629,7 @@ describe('on a machine with Java', () => {
         });
       });
 
-      test('discards a release that does not start, and uses the workbench in the next run on the same day', async () => {
+      test('the script discards a release that does not start, and uses the workbench in the next run on the same day', async () => {
         const { run, traces } = await serving([whole], BROKEN);
         expect(await run({}, 'test')).toMatchObject({
           status: 1,
@@ -649,7 +649,7 @@ describe('on a machine with Java', () => {
           'breaks off',
           (response, archive) => response.write(archive.subarray(0, 50), () => response.destroy()),
         ],
-      ])('with ENGINE=maelstrom, repeats a request that %s', async (_, failure) => {
+      ])('with ENGINE=maelstrom, the script repeats a download that %s', async (_, failure) => {
         const { run } = await serving([failure, whole]);
         expect(await run(REQUIRED)).toMatchObject({
           status: 0,
@@ -657,7 +657,7 @@ describe('on a machine with Java', () => {
         });
       });
 
-      test('with ENGINE=maelstrom, fails after four requests', async () => {
+      test('with ENGINE=maelstrom, the script gives up the download after four requests', async () => {
         const { run, requests } = await serving([unavailable]);
         expect(await run(REQUIRED)).toMatchObject({
           status: 1,
@@ -692,7 +692,7 @@ test('every step of a GitHub workflow that runs the script sets ENGINE=maelstrom
   for (const step of steps) expect(step).toMatch(/^ +ENGINE: maelstrom$/m);
 });
 
-test('falls back to the workbench without an error if the download fails and the failure cannot be recorded on disk', () => {
+test('the script falls back to the workbench without an error if the download fails and the failure cannot be recorded on disk', () => {
   const path = project('closed');
   writeFileSync(join(path, '.maelstrom'), '');
   const folder = join(path, 'fake');
@@ -706,12 +706,12 @@ test('falls back to the workbench without an error if the download fails and the
   expect([said, stderr]).toEqual([expect.stringMatching(CHALLENGE), '']);
 });
 
-test("resolves a relative path in MAELSTROM against the caller's directory", () => {
+test("the script resolves a relative path in MAELSTROM against the caller's directory", () => {
   launcher('here');
   expect(script({ MAELSTROM: './here' }, 'x').stdout).toContain('<x>');
 });
 
-test('runs the file in MAELSTROM_JAR with java -jar', () => {
+test('the script runs the file in MAELSTROM_JAR with java -jar', () => {
   const jar = join(directory, 'maelstrom.jar');
   writeFileSync(jar, '');
   launcher('java');
@@ -722,7 +722,7 @@ test('runs the file in MAELSTROM_JAR with java -jar', () => {
   expect(stdout).toContain(`<-jar>\n<${jar}>\n<test>\n`);
 });
 
-test('uses a maelstrom on the PATH, unless ENGINE=workbench is set', () => {
+test('the script uses a maelstrom on the PATH, unless ENGINE=workbench is set', () => {
   launcher('maelstrom');
   const path = { PATH: `${directory}:${process.env['PATH'] ?? ''}` };
   expect(script(path, '--version').stdout).toBe('engine: Maelstrom (it is on the PATH)\n<--version>\n');
@@ -739,7 +739,7 @@ test.each([
     'MAELSTROM=/usr/ is a folder; name the launcher script in it, as in MAELSTROM=/usr/maelstrom',
   ],
   [{ MAELSTROM_JAR: '/nowhere.jar' }, 'MAELSTROM_JAR=/nowhere.jar is not a file'],
-])('exits with status 2 and a one-line error for the invalid environment %j', (env, complaint) => {
+])('the script exits with status 2 and a one-line error for the invalid environment %j', (env, complaint) => {
   const { status, stdout, stderr } = script(env);
   expect({ status, stdout, stderr }).toEqual({
     status: 2,

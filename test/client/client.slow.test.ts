@@ -51,7 +51,7 @@ describe('the URL of an endpoint', () => {
     'http://',
   ];
   test.each(refused)(
-    '%j is rejected with a TypeError that shows a valid URL, both in Node.js and in a browser',
+    'the endpoint URL %j is rejected with a TypeError that shows a valid URL, both in Node.js and in a browser',
     (endpoint) => {
       const create = (): CounterClient => new CounterClient({ endpoints: ['http://localhost', endpoint] });
       const said = `such as http://localhost:8080, not ${JSON.stringify(endpoint)}`;
@@ -62,7 +62,7 @@ describe('the URL of an endpoint', () => {
     },
   );
 
-  test('is rejected if it contains a password, and the error message does not reveal the password', () => {
+  test('an endpoint URL is rejected if it contains a password, and the error message does not reveal the password', () => {
     const create = (): CounterClient => new CounterClient({ endpoints: 'http://me:secret@localhost:8080' });
     expect(create).toThrow(TypeError);
     expect(create).toThrow('@localhost:8080');
@@ -73,7 +73,7 @@ describe('the URL of an endpoint', () => {
     ['http://localhost:8080', 'http://localhost:8080/counter/a'],
     [['https://count.example/api//'], 'https://count.example/api/counter/a'],
     ['HTTP://[::1]:8080', 'http://[::1]:8080/counter/a'],
-  ])('%j is accepted, and a read requests %s', async (endpoints, url) => {
+  ])('the endpoint URL %j is accepted, and a read requests %s', async (endpoints, url) => {
     expect(await askedBy(endpoints)).toBe(url);
   });
 
@@ -83,10 +83,13 @@ describe('the URL of an endpoint', () => {
     ['..', 'https://www.example/counter/a'],
     ['//count.example:8080', 'https://count.example:8080/counter/a'],
     ['', 'https://www.example/posts/1/counter/a'],
-  ])('%j is resolved relative to the page in a browser, so a read requests %s', async (endpoint, url) => {
-    vi.stubGlobal('location', { href: 'https://www.example/posts/1?from=feed#top' });
-    expect(await askedBy([endpoint])).toBe(url);
-  });
+  ])(
+    'the endpoint URL %j is resolved relative to the page in a browser, so a read requests %s',
+    async (endpoint, url) => {
+      vi.stubGlobal('location', { href: 'https://www.example/posts/1?from=feed#top' });
+      expect(await askedBy([endpoint])).toBe(url);
+    },
+  );
 });
 
 test.each([

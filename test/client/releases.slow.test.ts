@@ -94,14 +94,14 @@ describe.skipIf(!hasLastRelease).each<[Version, Version]>([
   ['last', 'current'],
   ['current', 'current'],
 ])(
-  `the client of the %s version, on a server of the %s version${lastReleaseSuffix},`,
+  `the client of the %s version, on a server of the %s version${lastReleaseSuffix}`,
   (ofClient, ofServer) => {
-    test('counts exactly, although messages are lost and duplicated', async () => {
+    test('the client counts exactly, although messages are lost and duplicated', async () => {
       const server = await startServer(serverOf(ofServer));
       await expectExact(open(ofClient, await Proxy.open(server.port, losses())), [server]);
     });
 
-    test('counts a visitor once, although messages are lost and duplicated', async () => {
+    test('the client counts a visitor once, although messages are lost and duplicated', async () => {
       const server = await startServer(serverOf(ofServer));
       const client = open(ofClient, await Proxy.open(server.port, losses()));
       const values: number[] = [];
@@ -110,7 +110,7 @@ describe.skipIf(!hasLastRelease).each<[Version, Version]>([
       expect(values).toEqual([1, 2, 2, 3, 3]);
     });
 
-    test('counts exactly with a token that only permits adding 1 to one key', async () => {
+    test('the client counts exactly with a token that only permits adding 1 to one key', async () => {
       const server = await startRestricted(ofServer, 'increment-key:1 views');
       const client = open(ofClient, await Proxy.open(server.port, losses()), { token: RESTRICTED_TOKEN });
       for (let value = 1; value <= 10; value++) expect(await client.increment('views')).toBe(value);
@@ -119,7 +119,7 @@ describe.skipIf(!hasLastRelease).each<[Version, Version]>([
       expect(counterFrom(jsonOf(views)).value).toBe(20);
     });
 
-    test('fails only the calls that have an invalid key, a forbidden key or an overflow', async () => {
+    test('the client fails only the calls that have an invalid key, a forbidden key or an overflow', async () => {
       const server = await startRestricted(ofServer, `increment:${Number.MAX_SAFE_INTEGER} shop/`);
       const client = open(ofClient, await Proxy.open(server.port, () => 'whole'), {
         token: RESTRICTED_TOKEN,
@@ -145,7 +145,7 @@ describe.skipIf(!hasLastRelease).each<[Version, Version]>([
       }
     });
 
-    test('reads, lists and watches, without counters and with unusual keys', async () => {
+    test('the client reads, lists and watches, without counters and with unusual keys', async () => {
       const server = await startServer(serverOf(ofServer));
       const client = open(ofClient, await Proxy.open(server.port, () => 'whole'));
       const found = async (counters: AsyncIterable<Counter>): Promise<ReadonlyMap<string, number>> => {
@@ -175,7 +175,7 @@ describe.skipIf(!hasLastRelease).each<[Version, Version]>([
 describe.skipIf(!hasLastRelease).each<Version>(['last', 'current'])(
   `during an upgrade, the client of the %s version${lastReleaseSuffix}`,
   (ofClient) => {
-    test('counts exactly if successive requests reach servers of different versions', async () => {
+    test('during an upgrade, the client counts exactly if successive requests reach servers of different versions', async () => {
       const servers = await Promise.all([startServer(serverOf('last')), startServer()]);
       let asked = 0;
       const proxy = await Proxy.open(undefined, () => {
@@ -185,7 +185,7 @@ describe.skipIf(!hasLastRelease).each<Version>(['last', 'current'])(
       await expectExact(open(ofClient, proxy), servers);
     });
 
-    test('counts an increment once if its response is lost, and the upgraded server answers the retry', async () => {
+    test('during an upgrade, the client counts an increment once if its response is lost, and the upgraded server answers the retry', async () => {
       const server = await startServer(serverOf('last'));
       let fate: Fate = 'no answer';
       const proxy = await Proxy.open(server.port, ({ path }) => (path === '/health' ? 'whole' : fate));

@@ -126,14 +126,14 @@ describe.each(Object.entries(BATCHES))('a batch of %s', (_, calls) => {
   describe.each(Object.entries(DEPLOYMENTS))('for %s', (__, servers) => {
     const run = async (...fates: Fate[]) => (await connect(servers())).send(calls, fates);
 
-    test('is retried unchanged and counts once, whichever refusal follows a lost response', async () => {
+    test('a batch is retried unchanged and counts once, whichever refusal follows a lost response', async () => {
       for (const refusal of BEFORE_LOOKUP)
         expect(await run('no answer', refusal, refusal), `after ${JSON.stringify(refusal)}`).toEqual(
           resolved,
         );
     });
 
-    test('rejects with unknown and counts once, whichever refusal all retries get after a lost response', async () => {
+    test('a batch rejects with unknown and counts once if its response is lost and all retries are refused', async () => {
       for (const refusal of BEFORE_LOOKUP)
         expect(
           await run('no answer', ...repeated(refusal, ALWAYS)),
@@ -141,7 +141,7 @@ describe.each(Object.entries(BATCHES))('a batch of %s', (_, calls) => {
         ).toEqual(unknown);
     });
 
-    test('is retried unchanged and counts once, whichever inconclusive attempt precedes a refusal', async () => {
+    test('a batch is retried unchanged and counts once if a refusal follows any attempt whose outcome is unknown', async () => {
       const refusals: readonly Fate[] = [
         { status: 403, code: 'forbidden' },
         { status: 404 },
@@ -151,7 +151,7 @@ describe.each(Object.entries(BATCHES))('a batch of %s', (_, calls) => {
         expect(await run(...fates), `after ${JSON.stringify(fates)}`).toEqual(resolved);
     });
 
-    test('rejects with unknown and counts once if a proxy replaces the response with 404 or 405', async () => {
+    test('a batch rejects with unknown and counts once if a proxy replaces the response with 404 or 405', async () => {
       const earlier: readonly (readonly Fate[])[] = [
         [],
         [{ status: 503, code: 'starting' }],
@@ -163,20 +163,20 @@ describe.each(Object.entries(BATCHES))('a batch of %s', (_, calls) => {
       }
     });
 
-    test('keeps its idempotency key if a temporary refusal is followed by a response from another server', async () => {
+    test('a batch keeps its idempotency key if a temporary refusal is followed by a response from another server', async () => {
       expect(await run({ status: 503, code: 'starting' }, { status: 421, code: 'other_server' })).toEqual(
         resolved,
       );
     });
 
-    test('is queued again and counts once if a removed server shows that a lost attempt has not counted', async () => {
+    test('a batch is queued again and counts once if a removed server shows that a lost attempt has not counted', async () => {
       expect(await run('no request', ...repeated({ status: 503, code: 'removed' }, ALWAYS))).toMatchObject({
         outcomes: totals,
         totals,
       });
     });
 
-    test('rejects with the error of the server if all attempts get a temporary refusal', async () => {
+    test('a batch rejects with the error of the server if all attempts get a temporary refusal', async () => {
       const temporary = SERVER_ERRORS.filter(
         ({ status, code }) =>
           [408, 429, 503].includes(status) && code !== 'unknown_outcome' && code !== 'removed',
@@ -190,7 +190,7 @@ describe.each(Object.entries(BATCHES))('a batch of %s', (_, calls) => {
       }
     });
 
-    test('rejects with the error of the server if a 409 shows that a lost attempt has not counted', async () => {
+    test('a batch rejects with the error of the server if a 409 shows that a lost attempt has not counted', async () => {
       for (const refusal of CONFLICTS) {
         expect(await run('no request', ...repeated(refusal, ALWAYS))).toMatchObject({
           outcomes: calls.map(() => refusal.code),
@@ -202,7 +202,7 @@ describe.each(Object.entries(BATCHES))('a batch of %s', (_, calls) => {
 
   // Once the client has seen two servers behind one address, its idempotency keys name neither. The second server knows
   // nothing of an attempt at the first, so none of its responses proves anything, not even a 409 or `removed`.
-  test('for a load balancer with several servers rejects with unknown after an inconclusive attempt, and is never sent again', async () => {
+  test('a batch for a load balancer with several servers rejects with unknown after an inconclusive attempt, and is never sent again', async () => {
     const firstAttempts: readonly Fate[] = [
       ...INCONCLUSIVE.flatMap((fates) => (fates.length === 1 ? fates : [])),
       // A proxy has tried a second server by itself, and passes that server's body on with a status of its own.

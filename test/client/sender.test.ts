@@ -8,7 +8,7 @@ import { IdempotencyRecords } from '../../src/server/store/idempotency.ts';
 import { type FakeServer, FakeStore, type Fate } from './fake-server.ts';
 import { begin } from './fake-setup.ts';
 
-test('sends increments without delay if no request is in flight, and batches the calls of concurrent callers', async () => {
+test('the client sends increments without delay if no request is in flight, and batches the calls of concurrent callers', async () => {
   const { clock, server, add } = begin();
   await clock.run(add('a'));
   const startMs = clock.nowMs();
@@ -27,7 +27,7 @@ test.each([
   { path: '/counters/incr', key: 'a/b', amount: 1, isPage: false },
   { path: '/counters/incr', key: 'a', amount: 1, isPage: true },
 ])(
-  'sends every increment with a JSON body, because proxies repeat requests without a body: %j',
+  'the client sends every increment with a JSON body, because proxies repeat requests without a body: %j',
   async ({ path, key, amount, isPage }) => {
     const { clock, platform, server, add } = begin({ isPage });
     const request = vi.spyOn(platform, 'request');
@@ -43,7 +43,7 @@ test.each([
 );
 
 describe('an increment with the option idempotencyKey', () => {
-  test('counts once if it is repeated with the same key, and does not affect concurrent increments', async () => {
+  test('an increment with idempotencyKey counts once if it is repeated with the same key, and does not affect concurrent increments', async () => {
     const { clock, sender, server, add } = begin();
     const order = (idempotencyKey: string): Promise<number> => sender.increment('m', 5, { idempotencyKey });
     await clock.run(Promise.all([order('order-17'), add('m'), order('order-18')]));
@@ -51,7 +51,7 @@ describe('an increment with the option idempotencyKey', () => {
     expect(server.value('m')).toBe(11);
   });
 
-  test('is sent in the same form from Node.js and from a browser, so that either can retry it', async () => {
+  test('an increment with idempotencyKey is sent in the same form from Node.js and from a browser, so that either can retry it', async () => {
     const requests = [false, true].map(async (hasPreflights) => {
       const { clock, platform, sender } = begin();
       const request = vi.spyOn(platform, 'request');
@@ -64,7 +64,7 @@ describe('an increment with the option idempotencyKey', () => {
   });
 
   test.each([{}, { once: 'ann' }])(
-    'never shares a request with an earlier or a later call: %j',
+    'an increment with idempotencyKey never shares a request with an earlier or a later call: %j',
     async (options) => {
       const { clock, sender, server } = begin();
       const calls = [{}, { idempotencyKey: 'order-17' }, {}].map((own) =>
@@ -84,7 +84,7 @@ describe('an increment with the option idempotencyKey', () => {
     { idempotency_key: 'order-17' },
     { 'Idempotency-Key': 'order-17' },
   ])(
-    'rejects with invalid_idempotency_key if the key is invalid or the option is misspelled: %j',
+    'an increment with idempotencyKey rejects with invalid_idempotency_key if the key is invalid or the option is misspelled: %j',
     async (options) => {
       const { clock, sender, outcome } = begin();
       expect(await clock.run(outcome(sender.increment('m', 5, Object(options))))).toBe(
@@ -99,7 +99,7 @@ test.each([
   ['a', 1.5, 'invalid_amount'],
   [undefined, 1, 'invalid_key'],
 ])(
-  'rejects the key %j with the amount %d as %s, and does not add it to other calls',
+  'the client rejects the key %j with the amount %d as %s, and does not add it to other calls',
   async (key, amount, code) => {
     const { clock, server, add } = begin();
     // `Object` hides the type of the key, because a caller in JavaScript can pass anything.
@@ -126,7 +126,7 @@ test('1,000 sequential increments never need more than two idempotency records o
   expect(server.asked).toHaveLength(1000);
 });
 
-test('never retries a batch after an idempotency key has reported that batch as done', async () => {
+test('the client never retries a batch after an idempotency key has reported that batch as done', async () => {
   const { clock, server, add } = begin();
   const fates: readonly Fate[] = [
     'no answer',
@@ -148,7 +148,7 @@ test('never retries a batch after an idempotency key has reported that batch as 
 });
 
 test.each([true, false])(
-  'counts keys that contain characters with a special meaning in URLs (in a browser: %s)',
+  'the client counts keys that contain characters with a special meaning in URLs (in a browser: %s)',
   async (hasPreflights) => {
     const { clock, platform, server, add } = begin();
     platform.hasPreflights = hasPreflights;
@@ -163,7 +163,7 @@ test.each([true, false])(
   },
 );
 
-test('sends increments with the option once in a separate request without an idempotency key, and counts each visitor once even if responses are lost', async () => {
+test('the client sends increments with the option once in a separate request without an idempotency key, and counts each visitor once even if responses are lost', async () => {
   const { clock, server, sender, add } = begin();
   server.fates.push('no answer', 'no answer', 'no answer');
   const likes = ['ann', 'bob', 'ann'].map((once) => sender.increment('likes', 1, { once }));
@@ -211,7 +211,7 @@ describe.each([
       [true, false].map((isSilent) => [name, isSilent, calls] as const),
     ),
   )(
-    'counts %s without a retry, because no request exceeds the maximum amount of the token (the server does not report that maximum: %s)',
+    'the client counts %s without a retry, because no request exceeds the maximum amount of the token (the server does not report that maximum: %s)',
     async (_name, isSilentOnAmounts, calls) => {
       const { clock, server, sender, platform, pass, outcome } = begin({
         servers: [{ maxAmount: 1, isSilentOnAmounts }],
@@ -232,7 +232,7 @@ describe.each([
   );
 });
 
-test('sends the last increments in separate requests when the page is left, so that a rejected increment does not fail the others', async () => {
+test('the client sends the last increments in separate requests when the page is left, so that a rejected increment does not fail the others', async () => {
   const { server, sender, platform, pass, outcome } = begin({ isPage: true });
   server.fates.push({ status: 403, code: 'forbidden' }, { status: 409, code: 'too_many_counters' });
   for (const key of ['spam', 'new', 'a', 'b']) void outcome(sender.increment(key, 1, { once: 'ann' }));
@@ -241,7 +241,7 @@ test('sends the last increments in separate requests when the page is left, so t
   expect(['spam', 'new', 'a', 'b'].map((key) => server.value(key))).toEqual([0, 0, 1, 1]);
 });
 
-test('counts each increment once when the page is left and the queue is spread over several requests', async () => {
+test('the client counts each increment once when the page is left and the queue is spread over several requests', async () => {
   const { server, platform, pass, add } = begin();
   const keys = Array.from({ length: 20 }, (_, n) => `key-${n}`);
   void Promise.all(keys.map((key) => add(key)));
@@ -252,7 +252,7 @@ test('counts each increment once when the page is left and the queue is spread o
   expect(keys.map((key) => server.value(key))).toEqual(keys.map(() => 1));
 });
 
-test('sums the increments of a counter only up to the maximum amount that the token permits in one request', async () => {
+test('the client sums the increments of a counter only up to the maximum amount that the token permits in one request', async () => {
   const { clock, server, add } = begin({ servers: [{ maxAmount: 5 }], isPage: true });
   await clock.run(Promise.all([add('a', 2), add('a', 2), add('a', 2), add('a', 5), add('b', 5)]));
   expect([server.value('a'), server.value('b')]).toEqual([11, 5]);
@@ -260,7 +260,7 @@ test('sums the increments of a counter only up to the maximum amount that the to
 });
 
 describe('an increment with the option once', () => {
-  test('counts once if it is sent alone, and again later', async () => {
+  test('an increment with once counts once if it is sent alone, and again later', async () => {
     const { clock, sender } = begin();
     for (let n = 0; n < 2; n++) expect(await clock.run(sender.increment('a', 1, { once: 'ann' }))).toBe(1);
   });
@@ -277,17 +277,20 @@ describe('an increment with the option once', () => {
     ['a symbol', Symbol('ann')],
     ['a number', 17],
     ['null', null],
-  ])('rejects only its own call, with invalid_body, if once is %s', async (_, once) => {
-    const { clock, pool, sender, server, outcome } = begin();
-    const options = [{ once: 'ann' }, { once }, { once, idempotencyKey: 'order-17' }, { once: 'bob' }, {}];
-    const calls = options.map((each, n) => outcome(sender.increment(`k${n}`, 1, Object(each))));
-    expect(await clock.run(Promise.all(calls))).toEqual([1, 'invalid_body', 'invalid_body', 1, 1]);
-    pool.closing.abort();
-    await clock.run(sender.flush());
-    expect(server.asked.flatMap(({ keys }) => keys)).toEqual(['k0', 'k3', 'k4']);
-  });
+  ])(
+    'an increment with once rejects only its own call, with invalid_body, if once is %s',
+    async (_, once) => {
+      const { clock, pool, sender, server, outcome } = begin();
+      const options = [{ once: 'ann' }, { once }, { once, idempotencyKey: 'order-17' }, { once: 'bob' }, {}];
+      const calls = options.map((each, n) => outcome(sender.increment(`k${n}`, 1, Object(each))));
+      expect(await clock.run(Promise.all(calls))).toEqual([1, 'invalid_body', 'invalid_body', 1, 1]);
+      pool.closing.abort();
+      await clock.run(sender.flush());
+      expect(server.asked.flatMap(({ keys }) => keys)).toEqual(['k0', 'k3', 'k4']);
+    },
+  );
 
-  test('takes an id object for the visitor whom its toJSON names', async () => {
+  test('if once is an object, the result of its toJSON identifies the visitor', async () => {
     const { clock, sender } = begin();
     const like = (once: unknown) => clock.run(sender.increment('a', 1, Object({ once })));
     expect(await like({ toJSON: () => 'ann' })).toBe(1);
@@ -295,20 +298,20 @@ describe('an increment with the option once', () => {
     expect(await like({ toJSON: () => 'bob' })).toBe(2);
   });
 
-  test('counts the first amount if a second call for the visitor has another one', async () => {
+  test('if two calls for one visitor have different amounts, only the first amount counts', async () => {
     const { clock, sender } = begin();
     const calls = [5, 1].map((amount) => sender.increment('a', amount, { once: 'ann' }));
     expect(await clock.run(Promise.all(calls))).toEqual([5, 5]);
   });
 
-  test('is not split into ordinary increments if a double click is rejected', async () => {
+  test('an increment with once is not split into ordinary increments if a double click is rejected', async () => {
     const { clock, server, sender, outcome } = begin();
     server.fates.push({ status: 409, code: 'overflow' });
     const calls = [1, 2].map(() => outcome(sender.increment('a', 1, { once: 'ann' })));
     expect(await clock.run(Promise.all(calls))).toEqual(['overflow', 'overflow']);
   });
 
-  test('does not count if it is aborted in the queue, but the calls of other visitors do', async () => {
+  test('an increment with once does not count if it is aborted in the queue, but the calls of other visitors do', async () => {
     const { clock, server, sender, outcome } = begin();
     const { signal, abort } = withAbort();
     void outcome(sender.increment('a', 1, { once: 'ann', signal }));
@@ -317,7 +320,7 @@ describe('an increment with the option once', () => {
     expect([await clock.run(other), server.value('a')]).toEqual([1, 1]);
   });
 
-  test('is not counted by a second server behind a load balancer after a lost response', async () => {
+  test('an increment with once is not counted by a second server behind a load balancer after a lost response', async () => {
     const { clock, server, other, sender, outcome, add } = begin({ servers: NAMED });
     const reach = behindOneAddress(server);
     await clock.run(add('other'));
@@ -338,14 +341,14 @@ test('aborting one of two calls for the same visitor does not stop the other cal
   expect(server.value('a')).toBe(1);
 });
 
-test('sends the calls from one turn of the event loop in one request, with one sum for each counter', async () => {
+test('the client sends the calls from one turn of the event loop in one request, with one sum for each counter', async () => {
   const { clock, server, add } = begin();
   const values = await clock.run(Promise.all([add('a'), add('b', 5), add('a', 2)]));
   expect(values).toEqual([3, 5, 3]);
   expect(server.asked.map(({ keys }) => keys)).toEqual([['a', 'b']]);
 });
 
-test('puts at most 60 counters in a batch, and has at most four batches in flight', async () => {
+test('the client puts at most 60 counters in a batch, and has at most four batches in flight', async () => {
   const { clock, server, add } = begin();
   const keys = Array.from({ length: 500 }, (_, n) => `key-${n}`);
   expect(await clock.run(Promise.all(keys.map((key) => add(key))))).toEqual(keys.map(() => 1));
@@ -365,7 +368,7 @@ test.each([
   { status: 500, code: 'internal' },
   { status: 200 },
 ] satisfies Fate[])(
-  'retries a batch with the same idempotency key, and counts it once, after the failure %j',
+  'the client retries a batch with the same idempotency key, and counts it once, after the failure %j',
   async (fate) => {
     const { clock, server, add } = begin();
     server.fates.push(fate, fate);
@@ -377,7 +380,7 @@ test.each([
 );
 
 test.each([30, 'Thu, 01 Jan 1970 00:00:40 GMT'])(
-  'retries with exponential backoff, and waits at least as long as the header Retry-After says: %s',
+  'the client retries with exponential backoff, and waits at least as long as the header Retry-After says: %s',
   async (retryAfterS) => {
     const { clock, server, add } = begin();
     server.fates.push(...Array.from({ length: 6 }, (): Fate => 'no answer'));
@@ -397,7 +400,7 @@ describe.each([301, 9_999_999_999, '1e999', 'Fri, 31 Dec 9999 23:59:59 GMT'])(
   'the header Retry-After: %s',
   (retryAfterS) => {
     test.each(['an increment', 'a health check'])(
-      'delays the client by five minutes after %s',
+      'the header Retry-After delays the client by five minutes after %s',
       async (request) => {
         const { clock, server, add } = begin();
         if (request === 'an increment') server.fates.push({ status: 429, retryAfterS });
@@ -411,7 +414,7 @@ describe.each([301, 9_999_999_999, '1e999', 'Fri, 31 Dec 9999 23:59:59 GMT'])(
 );
 
 test.each([{}, { code: 'RateLimited' }])(
-  'keeps the idempotency key if a proxy answers with 429 and then refuses connections, because the batch may have counted: %j',
+  'the client keeps the idempotency key if a proxy answers with 429 and then refuses connections, because the batch may have counted: %j',
   async (body) => {
     const { clock, server, other, add } = begin({ servers: [{ windowS: 10 }, {}] });
     server.fates.push({ status: 429, ...body, isCounted: true });
@@ -425,7 +428,7 @@ test.each([
   { status: 429, code: 'too_many_requests' },
   { status: 429, code: 'too_many_idempotency_keys' },
 ])(
-  'sends a batch to the next server if its server answers with %j and then refuses connections',
+  'the client sends a batch to the next server if its server answers with %j and then refuses connections',
   async (refusal) => {
     const { clock, server, other, add } = begin({ servers: [{}, {}] });
     server.fates.push(refusal, 'no connection');
@@ -441,7 +444,7 @@ test.each([
   [{ status: 501, code: 'not_supported' }, 'not_supported'],
   [{ status: 505 }, 'http_505'],
 ] satisfies [Fate, string][])(
-  'rejects all calls of a batch with the error code, and does not retry, after the permanent error %j',
+  'the client rejects all calls of a batch with the error code, and does not retry, after the permanent error %j',
   async (fate, code) => {
     const { clock, server, add } = begin();
     server.fates.push(fate);
@@ -460,7 +463,7 @@ test.each([
   [{ status: 404, code: 'NotFound' }, 'NotFound'],
   [{ status: 405, code: 'MethodNotAllowed' }, 'MethodNotAllowed'],
 ])(
-  'rejects all calls of a batch with unknown at once, and does not retry, if a proxy has replaced the response with %j',
+  'the client rejects all calls of a batch with unknown at once, and does not retry, if a proxy has replaced the response with %j',
   async (refusal, code) => {
     const { clock, server, sender, add, pass } = begin();
     await clock.run(add('warm-up'));
@@ -483,7 +486,7 @@ test.each([
   { status: 403, code: 'forbidden' },
   { status: 413, code: 'body_too_large' },
 ])(
-  'keeps retrying the whole batch after the refusal %j if an earlier attempt, whose response was lost, may have been counted',
+  'the client keeps retrying the whole batch after the refusal %j if an earlier attempt, whose response was lost, may have been counted',
   async (refusal) => {
     const { clock, server, add } = begin();
     server.fates.push('no answer', refusal);
@@ -492,7 +495,7 @@ test.each([
   },
 );
 
-test('splits a batch that is rejected for an overflow, so that only the increment of the overflowing counter fails', async () => {
+test('the client splits a batch that is rejected for an overflow, so that only the increment of the overflowing counter fails', async () => {
   const { clock, server, add } = begin();
   const overflow = { status: 409, code: 'overflow' };
   const keys = ['a', 'b', 'c', 'd'];
@@ -502,28 +505,28 @@ test('splits a batch that is rejected for an overflow, so that only the incremen
   expect(keys.map((key) => server.value(key))).toEqual([1, 1, 0, 1]);
 });
 
-test('splits a batch that is rejected with 403, so that only the increment of the forbidden counter fails', async () => {
+test('the client splits a batch that is rejected with 403, so that only the increment of the forbidden counter fails', async () => {
   const { clock, server, add } = begin();
   const forbidden = { status: 403, code: 'forbidden' };
   server.fates.push(forbidden, 'whole', forbidden);
   expect(await clock.run(Promise.all([add('a'), add('b')]))).toEqual([1, 'forbidden']);
 });
 
-test('splits the summed calls for one counter after an overflow, so that the calls that fit are counted', async () => {
+test('the client splits the summed calls for one counter after an overflow, so that the calls that fit are counted', async () => {
   const { clock, server, add } = begin();
   const overflow = { status: 409, code: 'overflow' };
   server.fates.push(overflow, 'whole', overflow);
   expect(await clock.run(Promise.all([add('a', 1), add('a', 2)]))).toEqual([1, 'overflow']);
 });
 
-test('sends increments in separate requests if their sum would exceed 2^53 - 1', async () => {
+test('the client sends increments in separate requests if their sum would exceed 2^53 - 1', async () => {
   const { clock, server, add } = begin();
   server.fates.push('whole', { status: 409, code: 'overflow' });
   const most = Number.MAX_SAFE_INTEGER;
   expect(await clock.run(Promise.all([add('a', most), add('a', 1)]))).toEqual([most, 'overflow']);
 });
 
-test('stops retrying before the idempotency window ends, and rejects with unknown if every response was lost', async () => {
+test('the client stops retrying before the idempotency window ends, and rejects with unknown if every response was lost', async () => {
   const { clock, server, add } = begin({ servers: [{ windowS: 10 }] });
   server.fates.push(...Array.from({ length: 100 }, (): Fate => 'no answer'));
   expect(await clock.run(add('a'))).toBe('unknown');
@@ -542,7 +545,7 @@ test.each([
   { status: 200, body: '{"results":[{"new_value":1},{}]}' },
   { status: 502, body: '{"results":[{"new_value":1},{"new_value":1}]}' },
 ] satisfies Fate[])(
-  'rejects with unknown after the response %j, even if all retries are refused, because the first attempt may have counted',
+  'the client rejects with unknown after the response %j, even if all retries are refused, because the first attempt may have counted',
   async (fate) => {
     const { clock, server, add } = begin({ servers: [{ windowS: 10 }] });
     server.fates.push(fate, ...Array.from({ length: 100 }, (): Fate => ({ status: 503, code: 'no_space' })));
@@ -574,13 +577,13 @@ test.each([
   },
 );
 
-test('gives up on a silent server early enough to retry within a short idempotency window', async () => {
+test('the client gives up on a silent server early enough to retry within a short idempotency window', async () => {
   const { clock, server, add } = begin({ servers: [{ windowS: 10 }] });
   server.fates.push('silence');
   expect([await clock.run(add('a')), server.value('a')]).toEqual([1, 1]);
 });
 
-test('does not retry, and rejects with unknown, if the idempotency window has ended while the machine was asleep', async () => {
+test('the client does not retry, and rejects with unknown, if the idempotency window has ended while the machine was asleep', async () => {
   const { clock, server, platform, add } = begin();
   server.fates.push('no answer');
   const outcome = add('a');
@@ -590,14 +593,14 @@ test('does not retry, and rejects with unknown, if the idempotency window has en
   expect(server.asked).toHaveLength(1);
 });
 
-test('rejects with the error of the server, not with unknown, if every attempt in the idempotency window gets a temporary refusal', async () => {
+test('the client rejects with the error of the server, not with unknown, if every attempt in the idempotency window gets a temporary refusal', async () => {
   const { clock, server, add } = begin({ servers: [{ windowS: 10 }] });
   server.fates.push(...Array.from({ length: 100 }, (): Fate => ({ status: 503, code: 'no_space' })));
   expect(await clock.run(add('a'))).toBe('no_space');
   expect(server.value('a')).toBe(0);
 });
 
-test('if servers do not share idempotency keys, retries a batch only at its first server, but sends later increments to a healthy server', async () => {
+test('if servers do not share idempotency keys, the client retries a batch only at its first server, but sends later increments to a healthy server', async () => {
   const { clock, server, other, pass, add } = begin({ servers: [{}, {}] });
   const away = Array.from({ length: 8 }, (): Fate => 'no request');
   server.fates.push(...away);
@@ -610,14 +613,14 @@ test('if servers do not share idempotency keys, retries a batch only at its firs
   expect(server.asked).toHaveLength(9);
 });
 
-test('retries a batch at the same server even after a temporary refusal, because a delayed copy could still be counted there', async () => {
+test('the client retries a batch at the same server even after a temporary refusal, because a delayed copy could still be counted there', async () => {
   const { clock, server, other, add } = begin({ servers: [{}, {}] });
   server.fates.push({ status: 503, code: 'starting', retryAfterS: 1 });
   expect(await clock.run(add('a'))).toBe(1);
   expect([server.value('a'), other.value('a')]).toEqual([1, 0]);
 });
 
-test('retries a batch at another server, and counts it once, if the servers share a store', async () => {
+test('the client retries a batch at another server, and counts it once, if the servers share a store', async () => {
   const store = new FakeStore();
   const { clock, pool, server, other, add } = begin({
     servers: [
@@ -641,14 +644,14 @@ test('retries a batch at another server, and counts it once, if the servers shar
 test.each<[what: string, scopes: ('server' | 'store')[]]>([
   ['has a disk of its own', ['store', 'server']],
   ['shares a store that the first does not use', ['server', 'store']],
-])('does not retry a batch at a healthy second server that %s', async (_, scopes) => {
+])('the client does not retry a batch at a healthy second server that %s', async (_, scopes) => {
   const { clock, server, other, add } = begin({ servers: scopes.map((scope) => ({ scope })) });
   server.fates.push(...Array.from({ length: 8 }, (): Fate => 'no answer'));
   expect(await clock.run(add('a'))).toBe(1);
   expect([server.value('a'), other.value('a')]).toEqual([1, 0]);
 });
 
-test('does not move a retry from a server on a shared store to a server with its own disk, even if later calls go there', async () => {
+test('the client does not move a retry from a server on a shared store to a server with its own disk, even if later calls go there', async () => {
   const { clock, server, other, pool, pass, add } = begin({ servers: [{ scope: 'store' }, {}] });
   server.fates.push(...Array.from({ length: 8 }, (): Fate => 'no answer'));
   const open = add('a');
@@ -684,7 +687,7 @@ test('behind a load balancer, a retry after a lost response is not counted by an
   expect(await clock.run(open)).toBe(2);
 });
 
-test('behind a load balancer, rejects with unknown within 30 s if a response is lost and the retries only reach another server', async () => {
+test('behind a load balancer, a call rejects with unknown within 30 s if a response is lost and the retries only reach another server', async () => {
   const { clock, server, other, add } = begin({ servers: NAMED });
   const reach = behindOneAddress(server);
   await clock.run(add('a'));
@@ -702,7 +705,7 @@ test('behind a load balancer, a batch counts at another server if its first atte
   expect([await clock.run(add('a')), other.value('a')]).toEqual([1, 1]);
 });
 
-test('behind a round-robin load balancer, counts each increment once, and rejects with unknown after a lost response', async () => {
+test('behind a round-robin load balancer, each increment counts once, and a call rejects with unknown after a lost response', async () => {
   const { clock, server, other, add } = begin({ servers: NAMED });
   let turn = 0;
   server.reached = () => (turn++ % 2 === 0 ? server : other);
@@ -714,7 +717,7 @@ test('behind a round-robin load balancer, counts each increment once, and reject
   expect(server.value('a') + other.value('a')).toBe(11);
 });
 
-test('sends a batch to another server if its first server responds that it has been removed from the cluster', async () => {
+test('the client sends a batch to another server if its first server responds that it has been removed from the cluster', async () => {
   const { clock, server, other, add } = begin({ servers: NAMED });
   await clock.run(add('a'));
   const removed = { status: 503, code: 'removed' };
@@ -725,14 +728,14 @@ test('sends a batch to another server if its first server responds that it has b
   expect([server.value('a'), other.value('a')]).toEqual([1, 1]);
 });
 
-test('sends no increments to a server whose health check fails, and uses the next server', async () => {
+test('the client sends no increments to a server whose health check fails, and uses the next server', async () => {
   const { clock, server, other, add } = begin({ servers: [{}, {}] });
   server.health = { status: 503 };
   expect(await clock.run(add('a'))).toBe(1);
   expect([server.asked.length, other.asked.length]).toEqual([0, 1]);
 });
 
-test('queues increments while the server is unreachable, and sends them when the server is back', async () => {
+test('the client queues increments while the server is unreachable, and sends them when the server is back', async () => {
   const { clock, server, pass, add } = begin();
   server.health = 'no request';
   const waiting = Promise.all([add('a'), add('a')]);
@@ -742,7 +745,7 @@ test('queues increments while the server is unreachable, and sends them when the
   expect(await clock.run(waiting)).toEqual([2, 2]);
 });
 
-test('rejects the queued calls if the health check returns 404, and checks the server again on the next call', async () => {
+test('the client rejects the queued calls if the health check returns 404, and checks the server again on the next call', async () => {
   const { clock, server, add } = begin();
   server.health = { status: 404 };
   expect(await clock.run(Promise.all([add('a'), add('b')]))).toEqual(['http_404', 'http_404']);
@@ -750,7 +753,7 @@ test('rejects the queued calls if the health check returns 404, and checks the s
   expect(await clock.run(add('a'))).toBe(1);
 });
 
-test('keeps the queued calls if one health check returns 404 and the other server is only unreachable', async () => {
+test('the client keeps the queued calls if one health check returns 404 and the other server is only unreachable', async () => {
   const { clock, server, other, add } = begin({ servers: [{}, {}] });
   server.health = { status: 404 };
   other.health = 'no request';
@@ -758,7 +761,7 @@ test('keeps the queued calls if one health check returns 404 and the other serve
   expect(await clock.run(add('a'))).toBe(1);
 });
 
-test('keeps retrying a batch after a lost response, even if a health check of its server fails in between', async () => {
+test('the client keeps retrying a batch after a lost response, even if a health check of its server fails in between', async () => {
   const { clock, server, add } = begin();
   await clock.run(add('warm-up'));
   server.fates.push(...Array.from({ length: 6 }, (): Fate => 'no answer'));
@@ -768,7 +771,7 @@ test('keeps retrying a batch after a lost response, even if a health check of it
   expect(await clock.run(add('a'))).toBe(1);
 });
 
-test('does not retry after a lost response if the server does not report its idempotency window', async () => {
+test('the client does not retry after a lost response if the server does not report its idempotency window', async () => {
   const { clock, server, add } = begin({ servers: [{ windowS: Number.NaN }] });
   expect(await clock.run(add('a'))).toBe(1);
   server.fates.push('no answer');
@@ -776,7 +779,7 @@ test('does not retry after a lost response if the server does not report its ide
   expect(server.asked).toHaveLength(2);
 });
 
-test('rejects with too_many_waiting while maxWaiting increments are pending, and accepts calls again afterwards', async () => {
+test('the client rejects with too_many_waiting while maxWaiting increments are pending, and accepts calls again afterwards', async () => {
   const { clock, server, pass, add } = begin({ maxWaiting: 3 });
   server.health = 'no request';
   const waiting = Promise.all([add('a'), add('a'), add('b')]);
@@ -827,7 +830,7 @@ test('an increment that is aborted after it was sent rejects with unknown, but i
   expect(await clock.run(other)).toBe(6);
 });
 
-test('sends a batch to the next server without delay if the first server refuses the connection', async () => {
+test('the client sends a batch to the next server without delay if the first server refuses the connection', async () => {
   const { clock, server, other, add } = begin({ servers: [{}, {}], timeoutMs: 3000 });
   await clock.run(add('a'));
   server.health = 'no connection';
@@ -838,7 +841,7 @@ test('sends a batch to the next server without delay if the first server refuses
   expect([other.value('a'), other.value('b')]).toEqual([1, 2]);
 });
 
-test('does not send a batch to another server after a lost response, even if the first server then refuses connections', async () => {
+test('the client does not send a batch to another server after a lost response, even if the first server then refuses connections', async () => {
   const { clock, server, other, add } = begin({ servers: [{}, {}], timeoutMs: 3000 });
   await clock.run(add('a'));
   server.health = 'no connection';
@@ -848,7 +851,7 @@ test('does not send a batch to another server after a lost response, even if the
 });
 
 test.each(['ETIMEDOUT', 'ECONNRESET', 'EPIPE', 'EHOSTUNREACH', 'UND_ERR_SOCKET', 'UND_ERR_HEADERS_TIMEOUT'])(
-  'retries a batch with the same idempotency key after %s, which can also end an open connection',
+  'the client retries a batch with the same idempotency key after %s, which can also end an open connection',
   async (code) => {
     const { clock, platform, server, add } = begin({ servers: [{}, {}] });
     await clock.run(add('a'));
@@ -860,7 +863,7 @@ test.each(['ETIMEDOUT', 'ECONNRESET', 'EPIPE', 'EHOSTUNREACH', 'UND_ERR_SOCKET',
   },
 );
 
-test('follows no redirect, because the other server may not know the idempotency key', async () => {
+test('the client follows no redirect, because the other server may not know the idempotency key', async () => {
   const { clock, platform, add } = begin();
   const request = vi.spyOn(platform, 'request');
   await clock.run(add('a'));
@@ -939,7 +942,7 @@ test('closing still waits for a queued call after the batch of a call that had t
   expect([server.value('a'), await clock.run(queued)]).toEqual([2, 2]);
 });
 
-test('eventually stops all requests, including health checks, after every increment has timed out', async () => {
+test('the client eventually stops all requests, including health checks, after every increment has timed out', async () => {
   const { clock, server, platform, pass, add } = begin();
   await clock.run(add('a'));
   server.health = 'no request';
@@ -989,7 +992,7 @@ test('closing retries the pending increments until they are counted, and later c
   expect(await add('a')).toBe('closed');
 });
 
-test('when the page is left, sends queued increments and pending retries immediately, with keepalive', async () => {
+test('when the page is left, the client sends queued increments and pending retries immediately, with keepalive', async () => {
   const { clock, server, platform, pass, add } = begin();
   await clock.run(add('a'));
   server.fates.push('no request');
@@ -1005,7 +1008,7 @@ test('when the page is left, sends queued increments and pending retries immedia
   expect(last.every(({ isKeptAlive }) => isKeptAlive)).toBe(true);
 });
 
-test('sends calls immediately while the page is being left, and batches calls again once the page is restored', async () => {
+test('the client sends calls immediately while the page is being left, and batches calls again once the page is restored', async () => {
   const { clock, server, platform, pass, add } = begin();
   await clock.run(add('a'));
   const calls = [add('b')];
@@ -1020,7 +1023,7 @@ test('sends calls immediately while the page is being left, and batches calls ag
   expect(sent).toEqual(['b true', 'c true', 'd,e false']);
 });
 
-test('sends a call that is made while the page is being left, even if the last request to the server has failed', async () => {
+test('the client sends a call that is made while the page is being left, even if the last request to the server has failed', async () => {
   const { clock, server, platform, pass, add } = begin();
   server.health = 'no request';
   void add('a');

@@ -33,7 +33,7 @@ function withFates(fates: readonly Fate[], options?: Parameters<typeof begin>[0]
 
 describe('the parts of a refused batch', () => {
   test.each([400, 403, 409, 413])(
-    'are sent one after another with the same key until one has counted, after the status %i',
+    'the parts of a refused batch are sent one after another with the same key until one has counted, after the status %i',
     async (status) => {
       const { server, send, requests } = withFates([{ status }, { status }, 'whole', { status }]);
       expect(await send(FOUR)).toEqual([`http_${status}`, 1, 1, 1]);
@@ -42,19 +42,19 @@ describe('the parts of a refused batch', () => {
     },
   );
 
-  test('are not split further if all their calls have the same invalid key', async () => {
+  test('the parts of a refused batch are not split further if all their calls have the same invalid key', async () => {
     const { send, server } = withFates([]);
     expect(await send([INVALID, INVALID, 'a'])).toEqual(['invalid_key', 'invalid_key', 1]);
     expect(server.asked).toHaveLength(3);
   });
 
-  test('do not wait until the many calls of a forbidden counter have been split', async () => {
+  test('the parts of a refused batch do not wait until the many calls of a forbidden counter have been split', async () => {
     const { send, sender, outcome } = withFates([], { servers: [{ maxAmount: 1, isSilentOnAmounts: true }] });
     for (let n = 0; n < 500; n++) void outcome(sender.increment('large', 2, {}));
     expect(await send(['a'], { timeoutMs: 10 })).toEqual([1]);
   });
 
-  test('reject with unknown, and no more are sent, once the server shows that their key has counted', async () => {
+  test('the parts of a refused batch reject with unknown, and no more are sent, once the server shows that their key has counted', async () => {
     const { send, values, requests } = withFates([REPLACED]);
     expect(await send(FOUR)).toEqual(FOUR.map(() => 'unknown'));
     expect([values(FOUR), requests()]).toEqual([
@@ -66,26 +66,26 @@ describe('the parts of a refused batch', () => {
   test.each([
     [401, 'http_401'],
     [404, 'unknown'],
-  ])('still count if another part gets the status %i', async (status, code) => {
+  ])('the parts of a refused batch still count if another part gets the status %i', async (status, code) => {
     expect(await withFates([REFUSED, { status }]).send(FOUR)).toEqual([code, code, 1, 1]);
   });
 
-  test('count once if the response to a part is lost, even if its retry gets a 401', async () => {
+  test('the parts of a refused batch count once if the response to a part is lost, even if its retry gets a 401', async () => {
     expect(await withFates([REFUSED, 'no answer', { status: 401 }]).send(FOUR)).toEqual([1, 1, 1, 1]);
   });
 
-  test('still count if the refusal of the part with an invalid key is lost', async () => {
+  test('the parts of a refused batch still count if the refusal of the part with an invalid key is lost', async () => {
     const { send } = withFates(['whole', 'no answer']);
     expect(await send([INVALID, 'b', 'c', 'd'])).toEqual(['invalid_key', 1, 1, 1]);
   });
 
-  test('reject with unknown if they are refused after a lost response, because they may have counted', async () => {
+  test('the parts of a refused batch reject with unknown if they are refused after a lost response, because they may have counted', async () => {
     const { send, values } = withFates([REFUSED, 'no answer', ...always({ status: 403, code: 'forbidden' })]);
     expect(await send(FOUR)).toEqual(['unknown', 'unknown', 'forbidden', 'forbidden']);
     expect(values(FOUR)).toEqual([1, 1, 0, 0]);
   });
 
-  test('keep their key after an overflow, because a request that the proxy has refused can still be on its way', async () => {
+  test('the parts of a refused batch keep their key after an overflow, because a request that the proxy has refused can still be on its way', async () => {
     const { send, requests } = withFates([REFUSED, REFUSED, OVERFLOW, 'whole', 'whole', OVERFLOW]);
     expect(await send(FOUR)).toEqual([1, 1, 'overflow', 1]);
     expect(requests().slice(0, 4)).toEqual(['1 abcd', '1 ab', '1 cd', '1 a']);
@@ -95,12 +95,15 @@ describe('the parts of a refused batch', () => {
     'no connection',
     { status: 503, code: 'starting' },
     { status: 429, code: 'too_many_requests' },
-  ])('stay at their server, and reject with unknown, if all further attempts end with %j', async (fate) => {
-    const { send, other } = withFates([REPLACED, ...always(fate)], { servers: NAMED });
-    expect([await send(['a', 'b']), other.asked]).toEqual([['unknown', 'unknown'], []]);
-  });
+  ])(
+    'the parts of a refused batch stay at their server, and reject with unknown, if all further attempts end with %j',
+    async (fate) => {
+      const { send, other } = withFates([REPLACED, ...always(fate)], { servers: NAMED });
+      expect([await send(['a', 'b']), other.asked]).toEqual([['unknown', 'unknown'], []]);
+    },
+  );
 
-  test('move to another server with their key if the servers share a store', async () => {
+  test('the parts of a refused batch move to another server with their key if the servers share a store', async () => {
     const shared = { scope: 'store', store: new FakeStore() } as const;
     const { send, server, other } = withFates([REFUSED, ...always('no connection')], {
       servers: [shared, shared],
@@ -109,25 +112,25 @@ describe('the parts of a refused batch', () => {
     expect(other.asked[0]?.id).toBe(server.asked[0]?.id);
   });
 
-  test('move to another server if their server has been removed from its cluster', async () => {
+  test('the parts of a refused batch move to another server if their server has been removed from its cluster', async () => {
     const { send, other } = withFates([REFUSED, ...always({ status: 503, code: 'removed' })], {
       servers: NAMED,
     });
     expect([await send(['a', 'b']), other.value('a'), other.value('b')]).toEqual([[1, 1], 1, 1]);
   });
 
-  test('count at another server behind a load balancer, so that only the invalid key fails', async () => {
+  test('the parts of a refused batch count at another server behind a load balancer, so that only the invalid key fails', async () => {
     const { send, server, other } = withFates([], { servers: NAMED });
     server.reached = () => (server.asked.length === 0 ? server : other);
     expect(await send([INVALID, 'b', 'c', 'd'])).toEqual(['invalid_key', 1, 1, 1]);
   });
 
-  test('do not wait for a silent part once they have a new key', async () => {
+  test('once the parts of a refused batch have new keys, they do not wait for a part that gets no response', async () => {
     const { send } = withFates([REFUSED, OTHER_SERVER, 'silence'], { servers: NAMED, timeoutMs: 1000 });
     expect(await send(['a', 'b'])).toEqual([1, 'unknown']);
   });
 
-  test('get no new key from another server behind a load balancer if their response was lost', async () => {
+  test('the parts of a refused batch get no new key from another server behind a load balancer if their response was lost', async () => {
     const { send, values } = withFates([REFUSED, 'no answer', REFUSED, OTHER_SERVER, OTHER_SERVER], {
       servers: NAMED,
     });
@@ -138,7 +141,7 @@ describe('the parts of a refused batch', () => {
   });
 
   test.each([600, Number.NaN])(
-    'are not sent if the server may have forgotten the key while the machine was asleep (window: %d)',
+    'the parts of a refused batch are not sent if the server may have forgotten the key while the machine was asleep (window: %d)',
     async (windowS) => {
       const { clock, platform, server, send, requests } = withFates([REPLACED], { servers: [{ windowS }] });
       platform.nowMs = () => clock.nowMs() + (server.asked.length > 0 ? 600_000 : 0);
@@ -151,7 +154,7 @@ describe('the parts of a refused batch', () => {
     ['store', 451, 'unknown'],
     ['server', 451, 1],
   ] as const)(
-    'are only sent while a retry would be: with the scope %s, a refusal after %i s gives the result %s',
+    'the parts of a refused batch are only sent while a retry would be: with the scope %s, a refusal after %i s gives the result %s',
     async (scope, ageS, result) => {
       const { clock, platform, server, send } = withFates([REFUSED], { servers: [{ scope }] });
       platform.nowMs = () => clock.nowMs() + (server.asked.length > 0 ? 1000 * ageS : 0);
@@ -159,12 +162,12 @@ describe('the parts of a refused batch', () => {
     },
   );
 
-  test('are sent to a server that does not report its idempotency window', async () => {
+  test('the parts of a refused batch are sent to a server that does not report its idempotency window', async () => {
     const { send } = withFates([], { servers: [{ windowS: Number.NaN }] });
     expect(await send([INVALID, 'b'])).toEqual(['invalid_key', 1]);
   });
 
-  test('are not reported as done by a later batch, which would make the server forget their key', async () => {
+  test('the parts of a refused batch are not reported as done by a later batch, which would make the server forget their key', async () => {
     const { server, start, send, pass } = withFates([REPLACED, 'silence']);
     void start(['a', 'b']);
     await pass(10);
@@ -174,20 +177,23 @@ describe('the parts of a refused batch', () => {
 });
 
 describe('a waiting part whose calls have all been settled', () => {
-  test.each([REFUSED, OVERFLOW])('does not hold up valid calls after %j', async (refusal) => {
-    const { server, start, send, pass } = withFates([], { maxWaiting: 10_000 });
-    await send(['a']);
-    server.fates = Array.from({ length: 10_000 }, () => refusal);
-    const burst = Array.from({ length: 1000 }, () => 'refused');
-    for (let n = 0; n < 4; n++) {
+  test.each([REFUSED, OVERFLOW])(
+    'a waiting part whose calls have all been settled does not hold up valid calls after %j',
+    async (refusal) => {
+      const { server, start, send, pass } = withFates([], { maxWaiting: 10_000 });
+      await send(['a']);
+      server.fates = Array.from({ length: 10_000 }, () => refusal);
+      const burst = Array.from({ length: 1000 }, () => 'refused');
+      for (let n = 0; n < 4; n++) {
+        await pass(5);
+        void start(burst, { timeoutMs: 0.5 });
+      }
       await pass(5);
-      void start(burst, { timeoutMs: 0.5 });
-    }
-    await pass(5);
-    expect(server.asked).toHaveLength(5);
-    server.fates = [];
-    expect(await send(['a'], { timeoutMs: 10 })).toEqual([2]);
-  });
+      expect(server.asked).toHaveLength(5);
+      server.fates = [];
+      expect(await send(['a'], { timeoutMs: 10 })).toEqual([2]);
+    },
+  );
 
   test.each<[string, Fate[], string[]]>([
     [
@@ -196,7 +202,7 @@ describe('a waiting part whose calls have all been settled', () => {
       ['1 abcd', '1 ab', '1 ab', '1 ab'],
     ],
     ['the other part counts', [REFUSED, 'no request'], ['1 abcd', '1 ab', '1 ab']],
-  ])('is not sent if %s', async (_, fates, expected) => {
+  ])('a waiting part whose calls have all been settled is not sent if %s', async (_, fates, expected) => {
     const { clock, start, pass, requests, values } = withFates(fates);
     const controller = new AbortController();
     const calls = [
@@ -210,7 +216,7 @@ describe('a waiting part whose calls have all been settled', () => {
     expect([requests(), values(FOUR)]).toEqual([expected, [1, 1, 0, 0]]);
   });
 
-  test('is skipped, and the parts after it are still sent', async () => {
+  test('a waiting part whose calls have all been settled is skipped, and the parts after it are still sent', async () => {
     const { start, send, requests } = withFates([REFUSED]);
     void start(['a', 'b'], { timeoutMs: 1.5 });
     expect([await send(['c', 'd']), requests()]).toEqual([
@@ -244,7 +250,7 @@ test.each<[string, Fate[]]>([
 
 describe('during a split', () => {
   test.each([{}, { name: 'first-server' }])(
-    'calls with the option once count once, and only the invalid one fails: %j',
+    'when a batch is split, calls with the option once count once, and only the invalid one fails: %j',
     async (settings) => {
       const { send } = withFates([], { servers: [settings] });
       expect(await send(['a', INVALID, 'b', 'a'], { once: 'ann' })).toEqual([1, 'invalid_key', 1, 1]);
@@ -256,7 +262,7 @@ describe('during a split', () => {
     expect([await send(['a', 'b'], { once: 'ann' }), other.asked]).toEqual([[1, 1], []]);
   });
 
-  test('a call with its own idempotency key gets the error of the proxy, and counts once if the caller repeats it', async () => {
+  test("if a proxy refuses a call that has its own idempotency key, the call gets the proxy's error, and counts once if the caller repeats it", async () => {
     const { start, send, pass } = withFates([REFUSED, 'silence', REPLACED]);
     void start(['a', 'b']);
     await pass(10);
@@ -269,7 +275,7 @@ describe('during a split', () => {
   describe.each([REFUSED, REPLACED])('after %j', (refusal) => {
     const outcomes = refusal === REFUSED ? [1, 1] : ['unknown', 'unknown'];
 
-    test('a waiting call that times out or is aborted rejects with unknown, and only counts if its batch has', async () => {
+    test('during a split, a waiting call that times out or is aborted rejects with unknown, and only counts if its batch has', async () => {
       const { clock, start, pass, values } = withFates([refusal, 'silence']);
       const controller = new AbortController();
       void start(['a']);
@@ -280,7 +286,7 @@ describe('during a split', () => {
       expect(values(['a', 'b', 'c'])).toEqual(refusal === REFUSED ? [1, 0, 0] : [1, 1, 1]);
     });
 
-    test('closing waits for all parts', async () => {
+    test('during a split, closing waits for all parts', async () => {
       const { clock, pool, sender, start, pass, values } = withFates([refusal, 'no request']);
       const calls = start(['a', 'b']);
       await pass(5);
@@ -289,7 +295,7 @@ describe('during a split', () => {
       expect([values(['a', 'b']), await calls]).toEqual([[1, 1], outcomes]);
     });
 
-    test('leaving the page retries the current part at once and gives no part a new key, and a restored page finishes the split', async () => {
+    test('during a split, leaving the page retries the current part at once and gives no part a new key, and a restored page finishes the split', async () => {
       const { clock, platform, server, start, pass, values, requests } = withFates([refusal, 'no request'], {
         isPage: true,
       });

@@ -65,13 +65,13 @@ async function expectFailure(
 }
 
 describe.skipIf(!hasCurl)(`a successful run of the backup script${skipped}`, () => {
-  test('prints nothing, and saves a file that restores the counts of a private server', async () => {
+  test('the backup script prints nothing, and saves a file that restores the counts of a private server', async () => {
     const job = new BackupJob(urlOf(server));
     expect(await job.run()).toEqual(SILENT_SUCCESS);
     expect(await valuesIn(backupOf(job))).toEqual(COUNTS);
   });
 
-  test('saves a file that restores the counts of a server without a token', async () => {
+  test('the backup script saves a file that restores the counts of a server without a token', async () => {
     const open = await startServer();
     await open.increment('likes', 7);
     const job = new BackupJob(urlOf(open));
@@ -80,7 +80,7 @@ describe.skipIf(!hasCurl)(`a successful run of the backup script${skipped}`, () 
     expect(await valuesIn(backupOf(job))).toEqual({ likes: 7 });
   });
 
-  test('skips the comments in a token file that was saved on Windows, and sends the symbols of a token unchanged', async () => {
+  test('the backup script skips the comments in a token file that was saved on Windows, and sends the symbols of a token unchanged', async () => {
     const token = '-._~+/0123456789==';
     const job = new BackupJob(urlOf(await startServer({ env: { TOKEN: token } })));
     job.write(job.tokenFile, `\ufeff# production\r\n\r\n#${TOKEN}\r\n${token}\r\n`);
@@ -88,34 +88,37 @@ describe.skipIf(!hasCurl)(`a successful run of the backup script${skipped}`, () 
     expect(await valuesIn(backupOf(job))).toEqual({});
   });
 
-  test.each(['127.0.0.1', 'localhost', 'LOCALHOST', '127.1'])('does not use a proxy for %s', async (host) => {
-    const job = new BackupJob(`http://${host}:${server.port}`);
-    const url = `http://${await nobody()}`;
-    expect(await job.run({ env: { http_proxy: url, ALL_PROXY: url, NO_PROXY: 'a.test' } })).toEqual(
-      SILENT_SUCCESS,
-    );
-  });
+  test.each(['127.0.0.1', 'localhost', 'LOCALHOST', '127.1'])(
+    'the backup script does not use a proxy for %s',
+    async (host) => {
+      const job = new BackupJob(`http://${host}:${server.port}`);
+      const url = `http://${await nobody()}`;
+      expect(await job.run({ env: { http_proxy: url, ALL_PROXY: url, NO_PROXY: 'a.test' } })).toEqual(
+        SILENT_SUCCESS,
+      );
+    },
+  );
 
-  test('uses the proxy for a server on another machine', async () => {
+  test('the backup script uses the proxy for a server on another machine', async () => {
     const url = await proxy((_, response) => response.end(BACKUP));
     const job = new BackupJob('http://count.example.org');
     expect(await job.run({ env: { http_proxy: url } })).toEqual(SILENT_SUCCESS);
   });
 
-  test('does not replace a backup of the same second', async () => {
+  test('the backup script does not replace a backup of the same second', async () => {
     const job = new BackupJob(urlOf(server));
     job.before('date', 'echo 20270102T030405Z; exit');
     expect(await Promise.all([job.run(), job.run()])).toMatchObject([SILENT_SUCCESS, SILENT_SUCCESS]);
     expect(Object.keys(job.files())).toEqual(Array(2).fill(expect.stringMatching(BACKUP_NAME)));
   });
 
-  test('syncs the file before it gets its name, and the folder afterward', async () => {
+  test('the backup script syncs the file before it gets its name, and the folder afterward', async () => {
     const job = new BackupJob(urlOf(server));
     job.before('sync', 'echo "$1 with $(ls)"');
     expect((await job.run()).stdout).toMatch(/^(unfinished\.\w+) with \1\n\. with counters-\S+\n$/);
   });
 
-  test('keeps the earlier backups', async () => {
+  test('the backup script keeps the earlier backups', async () => {
     const job = new BackupJob(urlOf(server));
     const earlier = 'counters-20200102T030405Z.backup';
     job.write(join(job.folder, earlier), BACKUP);
@@ -124,13 +127,13 @@ describe.skipIf(!hasCurl)(`a successful run of the backup script${skipped}`, () 
     expect(job.files()[earlier]).toBe(BACKUP);
   });
 
-  test('saves a file that other users cannot read', async () => {
+  test('the backup script saves a file that other users cannot read', async () => {
     const job = new BackupJob(urlOf(server));
     await job.run();
     expect(statSync(backupOf(job)).mode & 0o777).toBe(0o600);
   });
 
-  test('downloads into a file that other users cannot read, and that does not have the name of a backup', async () => {
+  test('the backup script downloads into a file that other users cannot read, and that does not have the name of a backup', async () => {
     let during: unknown;
     const job: BackupJob = new BackupJob(
       await proxy((_, response) => {
@@ -142,7 +145,7 @@ describe.skipIf(!hasCurl)(`a successful run of the backup script${skipped}`, () 
     expect(during).toEqual([[expect.stringMatching(/^unfinished\.\w+$/), 0o600]]);
   });
 
-  test('needs only common tools, and has the token in the arguments of neither curl nor any other program', async () => {
+  test('the backup script needs only common tools, and has the token in the arguments of neither curl nor any other program', async () => {
     const job = new BackupJob(urlOf(server));
     const log = join(job.home, 'arguments');
     for (const tool of ['curl', 'date', 'grep', 'mktemp', 'mv', 'rm', 'sync', 'tail', 'tr'])
@@ -156,7 +159,7 @@ describe.skipIf(!hasCurl)(`a successful run of the backup script${skipped}`, () 
     expect(calls).not.toContain(TOKEN);
   });
 
-  test('ignores a .curlrc that would print the token and put headers into the file', async () => {
+  test('the backup script ignores a .curlrc that would print the token and put headers into the file', async () => {
     const job = new BackupJob(urlOf(server));
     job.write(join(job.home, '.curlrc'), 'verbose\ninclude\n');
     expect(await job.run()).toEqual(SILENT_SUCCESS);
@@ -165,25 +168,28 @@ describe.skipIf(!hasCurl)(`a successful run of the backup script${skipped}`, () 
 });
 
 describe.skipIf(!hasCurl)(`the backup script fails, says why, and changes no file${skipped}`, () => {
-  test('if the token is wrong', async () => {
+  test('the backup script fails if the token is wrong', async () => {
     const job = new BackupJob(urlOf(server));
     job.write(job.tokenFile, `${TOKEN}-wrong\n`);
     await expectFailure(job, '401');
   });
 
-  test("if the token's file has only comments", async () => {
+  test("the backup script fails if the token's file has only comments", async () => {
     const job = new BackupJob(urlOf(server));
     job.write(job.tokenFile, `#${TOKEN}\n`);
     await expectFailure(job, 'has no token');
   });
 
-  test.each(['TERM', 'HUP', 'INT'])('if it gets SIG%s during the download', async (signal) => {
-    const job = new BackupJob(await proxy(() => {}));
-    job.before('curl', `kill -s ${signal} $PPID`);
-    await expectFailure(job, 'interrupted');
-  });
+  test.each(['TERM', 'HUP', 'INT'])(
+    'the backup script fails if it gets SIG%s during the download',
+    async (signal) => {
+      const job = new BackupJob(await proxy(() => {}));
+      job.before('curl', `kill -s ${signal} $PPID`);
+      await expectFailure(job, 'interrupted');
+    },
+  );
 
-  test('if the server has stopped', async () => {
+  test('the backup script fails if the server has stopped', async () => {
     // The port is reserved, so that the server of another test cannot take it after the stop.
     const stopped = await startPrivate('--port', String(await freePort()));
     const job = new BackupJob(urlOf(stopped));
@@ -191,7 +197,7 @@ describe.skipIf(!hasCurl)(`the backup script fails, says why, and changes no fil
     await expectFailure(job, /connect/i);
   });
 
-  test('if the server sends nothing for a long time', async () => {
+  test('the backup script fails if the server sends nothing for a long time', async () => {
     // This proxy gives up much later than curl should, so that a script without a timeout does not hang.
     const job = new BackupJob(await proxy((request) => request.socket.setTimeout(60_000)));
     // The loop replaces the argument 600 with 1, so that curl waits for a second instead of ten minutes.
@@ -199,34 +205,40 @@ describe.skipIf(!hasCurl)(`the backup script fails, says why, and changes no fil
     await expectFailure(job, 'too slow');
   });
 
-  test('if the folder is missing', async () => {
+  test('the backup script fails if the folder is missing', async () => {
     const job = new BackupJob(urlOf(server));
     job.edit({ folder: shellWord(join(job.folder, 'not-mounted')) });
     await expectFailure(job, 'not-mounted');
   });
 
-  test.each(['', '.', 'tmp', "'my backups'"])('if folder=%s is not an absolute path', async (folder) => {
-    const job = new BackupJob(urlOf(server));
-    job.edit({ folder });
-    await expectFailure(job, 'set folder to an absolute path', () => job.run({ cwd: dirname(job.folder) }));
-  });
+  test.each(['', '.', 'tmp', "'my backups'"])(
+    'the backup script fails if folder=%s is not an absolute path',
+    async (folder) => {
+      const job = new BackupJob(urlOf(server));
+      job.edit({ folder });
+      await expectFailure(job, 'set folder to an absolute path', () => job.run({ cwd: dirname(job.folder) }));
+    },
+  );
 
   test.each([
     ['by hand in the folder of the token', 'project'],
     ['by cron', 'home'],
-  ] as const)('if the path of the token is relative, and the script is started %s', async (_, folder) => {
-    const job = new BackupJob(urlOf(server));
-    job.edit({ token: '$(first_token < token)' });
-    await expectFailure(job, /token.*No such file/, () => job.run({ cwd: job[folder] }));
-  });
+  ] as const)(
+    'the backup script fails if the path of the token is relative, and the script is started %s',
+    async (_, folder) => {
+      const job = new BackupJob(urlOf(server));
+      job.edit({ token: '$(first_token < token)' });
+      await expectFailure(job, /token.*No such file/, () => job.run({ cwd: job[folder] }));
+    },
+  );
 
-  test('if a setting uses a variable that is not set, instead of saving the backup in another folder', async () => {
+  test('the backup script fails if a setting uses a variable that is not set, instead of saving the backup in another folder', async () => {
     const job = new BackupJob(urlOf(server));
     job.edit({ folder: `${shellWord(job.folder)}/$SERVER_NAME` });
     await expectFailure(job, 'SERVER_NAME');
   });
 
-  test('if a proxy redirects the request, even to a backup', async () => {
+  test('the backup script fails if a proxy redirects the request, even to a backup', async () => {
     const url = await proxy((request, response) => {
       if (request.url === '/backup') response.writeHead(302, { location: '/moved' }).end();
       else response.end(BACKUP);
@@ -238,7 +250,7 @@ describe.skipIf(!hasCurl)(`the backup script fails, says why, and changes no fil
     ['a login page', '<!doctype html>\n<title>Log in</title>\n'],
     ['the JSON of another service', '{"backup":{"state":"started"}}\n'],
     ['a backup that is followed by an error page', `${BACKUP}<html>Bad Gateway</html>\n`],
-  ])('if a proxy sends %s with status 200', async (_, body) => {
+  ])('the backup script fails if a proxy sends %s with status 200', async (_, body) => {
     const url = await proxy((_request, response) => response.end(body));
     await expectFailure(new BackupJob(url), 'did not send a complete backup');
   });
@@ -249,21 +261,21 @@ describe.skipIf(!hasCurl)(`the backup script fails, says why, and changes no fil
     ['before its last record', BACKUP.lastIndexOf('\n', BACKUP.length - 2) + 1],
     ['inside its last record', BACKUP.length - 2],
     ['before its last byte', BACKUP.length - 1],
-  ])('if the download is cut off %s, and curl exits with 0', async (_, length) => {
+  ])('the backup script fails if the download is cut off %s, and curl exits with 0', async (_, length) => {
     // A response without a length ends when the connection closes, so curl cannot notice that a part is missing.
     const response = `HTTP/1.0 200 OK\r\n\r\n${BACKUP.slice(0, length)}`;
     const cutting = createTcpServer((socket) => socket.once('data', () => socket.end(response)));
     await expectFailure(new BackupJob(`http://${await listen(cutting)}`), 'did not send a complete backup');
   });
 
-  test('if only a part of the file can be written', async () => {
+  test('the backup script fails if only a part of the file can be written', async () => {
     const job = new BackupJob(urlOf(server));
     // If SIGXFSZ is ignored, a write beyond the limit fails with an error, as it does on a full disk.
     job.before('curl', "trap '' XFSZ; ulimit -f 1");
     await expectFailure(job, /writ/i);
   });
 
-  test('if the file cannot be synced to the disk', async () => {
+  test('the backup script fails if the file cannot be synced to the disk', async () => {
     const job = new BackupJob(urlOf(server));
     job.before('sync', 'echo "sync: Input/output error" >&2; exit 1');
     await expectFailure(job, 'Input/output error');

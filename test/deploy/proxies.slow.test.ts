@@ -94,20 +94,20 @@ describe.each<ProxyName>(['nginx', 'caddy'])(
         proxy = await ProxyProcess.start(name, server);
       });
 
-      test('forwards an increment, and returns the body and the headers of the response', async () => {
+      test('the proxy forwards an increment, and returns the body and the headers of the response', async () => {
         const response = await proxy.ask('POST', '/counter/incr/likes', json, '{"amount":2}');
         expect(await text(response)).toContain('"new_value":2}');
         expect(response.headers['idempotency-scope']).toBe('server');
       });
 
-      test('lets the server accept increments from its own HTTPS origin, and refuse those from a foreign origin', async () => {
+      test('the proxy lets the server accept increments from its own HTTPS origin, and refuse those from a foreign origin', async () => {
         const origin = { origin: `https://${HOST}` };
         expect(await proxy.read('POST', '/counter/incr/page', origin)).toMatchObject({ status: 200 });
         const foreign = await proxy.read('POST', '/counter/incr/page', { origin: 'https://other.example' });
         expect(foreign.body).toContain('"foreign_origin"');
       });
 
-      test('forwards a body of 64 KiB, and returns the error body_too_large from the server for one byte more', async () => {
+      test('the proxy forwards a body of 64 KiB, and returns the error body_too_large from the server for one byte more', async () => {
         const body = JSON.stringify({ increments: [{ key: 'large' }] });
         const full = `${body.slice(0, -1)}${' '.repeat(65_536 - body.length)}}`;
         expect(await proxy.read('POST', '/counters/incr', json, full)).toMatchObject({ status: 200 });
@@ -116,7 +116,7 @@ describe.each<ProxyName>(['nginx', 'caddy'])(
         );
       });
 
-      test('forwards each event of /counters/watch at once, without buffering', async () => {
+      test('the proxy forwards each event of /counters/watch at once, without buffering', async () => {
         const response = await proxy.ask('GET', '/counters/watch?prefix=watched');
         let events = '';
         response.setEncoding('utf8').on('data', (more: string) => (events += more));
@@ -132,7 +132,7 @@ describe.each<ProxyName>(['nginx', 'caddy'])(
 );
 
 describe.skipIf(!hasProxy('nginx'))(`nginx${proxySuffix('nginx')}`, () => {
-  test('rate-limits increments but not reads, and an increment that got 429 counts once when it is retried', async () => {
+  test('nginx rate-limits increments but not reads, and an increment that got 429 counts once when it is retried', async () => {
     const server = await startServer({ args: ['--allow-host', HOST], env: { TOKEN } });
     const proxy = await ProxyProcess.start('nginx', server);
     let increments = 0;
@@ -158,7 +158,7 @@ describe.skipIf(!hasProxy('nginx'))(`nginx${proxySuffix('nginx')}`, () => {
     ['/views/v%2F..%2F..%2Fa.svg', 'v/../../a'],
     ['/views/v%2f%2e%2e%2f%2e%2e%2fa.svg?label=x', 'v/../../a'],
     [`https://${HOST}/views/v%2F..%2F..%2Fa.svg`, 'v/../../a'],
-  ])('rate-limits the view %s', async (path, key) => {
+  ])('nginx rate-limits the view %s', async (path, key) => {
     const server = await startServer({ args: ['--allow-host', HOST, '--count-views', 'v'], env: { TOKEN } });
     const proxy = await ProxyProcess.start('nginx', server);
     const view = async (): Promise<number> => (await proxy.read('GET', path)).status;
@@ -166,7 +166,7 @@ describe.skipIf(!hasProxy('nginx'))(`nginx${proxySuffix('nginx')}`, () => {
     expect((await server.read(key)).value).toBeGreaterThan(0);
   });
 
-  test('does not make a caller local to a server without a token, even if the caller names the host localhost', async () => {
+  test('nginx does not make a caller local to a server without a token, even if the caller names the host localhost', async () => {
     const proxy = await ProxyProcess.start('nginx', await startServer(), 'localhost');
     expect((await proxy.read('GET', '/backup', { host: 'localhost' })).body).toContain('"not_local"');
   });

@@ -25,7 +25,7 @@ function commandWith(word: string, heading: string): string {
 }
 
 describe('the recipe for a rename', () => {
-  test('adds the old value once, and a repeat adds only what the old counter has gained', async () => {
+  test('the recipe for a rename adds the old value once, and a repeat adds only what the old counter has gained', async () => {
     const server = await startPrivate();
     await add(server, { teas: 8, tea: 5 });
     await new Terminal().paste(server, [renameFunction, renameExample, renameExample].join('\n'));
@@ -35,7 +35,7 @@ describe('the recipe for a rename', () => {
     expect(await valuesAt(server)).toEqual({ teas: 10, tea: 15 });
   });
 
-  test('adds up several counters that get the same new key, whatever characters their keys have', async () => {
+  test('the recipe for a rename adds up several counters that get the same new key, whatever characters their keys have', async () => {
     const server = await startPrivate();
     const keys = ['l/a,b', 'l%2Fa,b', `c# "c++" & it's?`, '--help', '@a\\n$b', 'é'.repeat(124)];
     await add(server, Object.fromEntries(keys.map((key, n) => [key, 2 ** n])));
@@ -43,7 +43,7 @@ describe('the recipe for a rename', () => {
     expect(await valuesAt(server)).toMatchObject({ 'all/x,y': 63 });
   });
 
-  test('uses the name OLD-KEY~renamed, which readers of earlier manuals have stored', async () => {
+  test('the recipe for a rename uses the name OLD-KEY~renamed, which readers of earlier manuals have stored', async () => {
     const server = await startPrivate();
     await add(server, { 'l/a': 8 });
     await server.post('/counter/merge/b', { nodes: { 'l/a~renamed': 6 } }, WITH_TOKEN);
@@ -51,7 +51,7 @@ describe('the recipe for a rename', () => {
     expect(await valuesAt(server)).toEqual({ 'l/a': 8, b: 8 });
   });
 
-  test('counts every increment once if a counter is renamed back and forth while it is in use', async () => {
+  test('the recipe for a rename counts every increment once if a counter is renamed back and forth while it is in use', async () => {
     const server = await startPrivate();
     await add(server, { teas: 8, tea: 5 });
     await rename(server, 'teas', 'tea');
@@ -63,7 +63,7 @@ describe('the recipe for a rename', () => {
     expect(await valuesAt(server)).toEqual({ teas: 15, tea: 15 });
   });
 
-  test('reverses two renames through the key in the middle', async () => {
+  test('the recipe for a rename reverses two renames through the key in the middle', async () => {
     const server = await startPrivate();
     await add(server, { a: 1, b: 2, c: 4 });
     for (const [from = '', to = ''] of ['ab', 'bc', 'cb', 'ba']) await rename(server, from, to);
@@ -73,7 +73,7 @@ describe('the recipe for a rename', () => {
   test.each([
     ['the old key is only the prefix of a key', 'te', 'There is no counter te.\n'],
     ['both keys are the same', 'tea', 'usage: rename_counter OLD-KEY NEW-KEY\n'],
-  ])('fails with one line, and changes nothing, if %s', async (_, from, line) => {
+  ])('the recipe for a rename fails with one line, and changes nothing, if %s', async (_, from, line) => {
     const server = await startPrivate();
     await add(server, { tea: 5 });
     const { status, stderr } = await tryRename(server, from, 'tea');
@@ -96,7 +96,7 @@ describe('the recipe for removing counters', () => {
     return { server, merge };
   }
 
-  test('keeps the other counters and the increments that arrive before the merge, and is safe to repeat', async () => {
+  test('the recipe for removing counters keeps the other counters and the increments that arrive before the merge, and is safe to repeat', async () => {
     const old = await startPrivate();
     await add(old, { a: 1, 'l/a,b': 40, less: 2, more: 9, same: 5 });
     const { server, merge } = await prepareRemoval(old);
@@ -107,7 +107,7 @@ describe('the recipe for removing counters', () => {
     }
   });
 
-  test('lets a rename, a start value and an import be repeated afterward', async () => {
+  test('the recipe for removing counters lets a rename, a start value and an import be repeated afterward', async () => {
     const copyCounts = [
       `${renameFunction}\n${renameExample}`,
       `${commandWith('48210', 'Start at a value')} -fH "Authorization: Bearer $token"`,
@@ -126,14 +126,14 @@ describe('the recipe for removing counters', () => {
 describe('the recipe for a monthly sum', () => {
   const command = commandWith('awk', 'Count by day or week');
 
-  test('includes keys with commas, slashes and quotes, but neither other months nor page views', async () => {
+  test('the recipe for a monthly sum includes keys with commas, slashes and quotes, but neither other months nor page views', async () => {
     const server = await startServer();
     await add(server, { 'daily/2026-12-30/a,7,"é"': 40, 'daily/2026-12-31': 2 });
     await add(server, { 'daily/2026-11-30': 100, 'views/2026-12-24-a-post': 500 });
     expect(await new Terminal().paste(server, command)).toMatchObject({ status: 0, stdout: '42\n' });
   });
 
-  test('prints no sum if the export fails, here for lack of a token', async () => {
+  test('the recipe for a monthly sum prints no sum if the export fails, here for lack of a token', async () => {
     const server = await startPrivate();
     expect(await new Terminal().paste(server, command)).toMatchObject({ status: 1, stdout: '' });
   });

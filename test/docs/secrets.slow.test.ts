@@ -95,7 +95,7 @@ const SET_UPS = [
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 
 describe.skipIf(!hasOpenssl)(`a server logs no warning${hasOpenssl ? '' : ' (skipped: no openssl)'}`, () => {
-  test.each(SET_UPS)('with the secrets of %s', async (_, commands, flags) => {
+  test.each(SET_UPS)('a server logs no warning with the secrets of %s', async (_, commands, flags) => {
     const script = `${commands}\nexec g-counter-server --port 0 --disable-discovery --max-connections 10 ${flags}`;
     const server = new Program('sh', ['-ec', script], { cwd: temporaryDirectory(), env: installedEnv() });
     await server.until(() => server.stderr.includes('"serving'));

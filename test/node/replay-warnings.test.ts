@@ -45,21 +45,24 @@ describe('a line that is not a message', () => {
     ['only a body', '{"type":"add","delta":5}', /needs the strings "src" and "dest"/],
     ['a list of messages', `[${addLine}]`, /needs the strings "src" and "dest"/],
     ['terminal escapes', '\u001b[31mred', /^\P{Cc}*$/u],
-  ])('is skipped, with a warning that gives its line number and the cause: %s', async (_, line, cause) => {
-    const { replies, warnings } = await replay(`${initLine}\r\n\r\n${line}\r\n${readLine}`);
-    expect(replies).toEqual([initOk, readOk(3, 0)]);
-    expect(warnings).toEqual([expect.stringMatching(/^g-counter: ignored line 3: /)]);
-    expect(warnings[0]).toMatch(cause);
-  });
+  ])(
+    'a line that is not a message is skipped, with a warning that gives its line number and the cause: %s',
+    async (_, line, cause) => {
+      const { replies, warnings } = await replay(`${initLine}\r\n\r\n${line}\r\n${readLine}`);
+      expect(replies).toEqual([initOk, readOk(3, 0)]);
+      expect(warnings).toEqual([expect.stringMatching(/^g-counter: ignored line 3: /)]);
+      expect(warnings[0]).toMatch(cause);
+    },
+  );
 
-  test('gets its own warning only the first five times, and a final warning gives the total', async () => {
+  test('a line that is not a message gets its own warning only the first five times, and a final warning gives the total', async () => {
     const { replies, warnings } = await replay(`${'oops\n'.repeat(20_000)}${plain}`);
     expect(replies).toEqual([initOk, addOk(2), readOk(3, 5)]);
     expect(warnings).toHaveLength(6);
     expect(warnings.at(-1)).toContain('ignored 20000 lines in total');
   });
 
-  test('does not crash the node if stderr is closed', async () => {
+  test('a line that is not a message does not crash the node if stderr is closed', async () => {
     const node = startNode('--store', 'memory');
     node.child.stderr?.destroy();
     node.send('oops\n', ...messages);
@@ -85,14 +88,14 @@ describe('a request without a msg_id', () => {
     ['a read whose id is null', [init(), toNode({ type: 'read', msg_id: null })], 'line 2: this read has no'],
     ['an init', [toNode({ ...init().body, msg_id: undefined })], 'line 1: this init has no msg_id'],
   ])(
-    'gets one warning if it is %s, because only the reply would show its result',
+    'a request without a msg_id gets one warning if it is %s, because only the reply would show its result',
     async (_, sent, warning) => {
       const { warnings } = await replay(sent.map((message) => JSON.stringify(message)).join('\n'));
       expect(warnings).toEqual([expect.stringContaining(warning)]);
     },
   );
 
-  test('gets no warning if it is an add, because a later read shows its result', async () => {
+  test('a request without a msg_id gets no warning if it is an add, because a later read shows its result', async () => {
     const silentAdd = JSON.stringify(toNode({ type: 'add', delta: 5 }));
     expect(await replay(`${initLine}\n${silentAdd}\n${readLine}\n`)).toEqual({
       replies: [initOk, readOk(3, 5)],
@@ -114,7 +117,7 @@ describe('a request with an in_reply_to', () => {
     ['add', 0, 1, [initOk]],
     ['read', 7, 2, [initOk, addOk(2)]],
   ])(
-    'is ignored, and only the first one gets a warning: %s with the id %i',
+    'a request with an in_reply_to is ignored, and only the first one gets a warning: %s with the id %i',
     async (type, id, from, replies) => {
       expect(await replay(withReplyId(id, from))).toEqual({
         replies,
@@ -125,12 +128,15 @@ describe('a request with an in_reply_to', () => {
     },
   );
 
-  test.each([null, '0'])('is answered without a warning if that field is %j', async (id) => {
-    expect(await replay(withReplyId(id, 0))).toEqual({
-      replies: [initOk, addOk(2), readOk(3, 5)],
-      warnings: [],
-    });
-  });
+  test.each([null, '0'])(
+    'a request with an in_reply_to is answered without a warning if that field is %j',
+    async (id) => {
+      expect(await replay(withReplyId(id, 0))).toEqual({
+        replies: [initOk, addOk(2), readOk(3, 5)],
+        warnings: [],
+      });
+    },
+  );
 });
 
 test.each([
@@ -147,16 +153,19 @@ describe('input that contains messages from the node itself', () => {
     ['restart.jsonl', ['--store', 'memory'], 'replay FILE'],
     ['restart.jsonl', [], 'replay FILE'],
     ['combined.jsonl', ['--store', 'memory'], 'replay FILE -- --counter combined'],
-  ])('gets one warning: %s with the arguments %j needs %s', async (file, args, command) => {
-    const { warnings } = await replay(readFileSync(`test/fixtures/${file}`), args);
-    expect(warnings).toEqual([expect.stringMatching(`line \\d+: .* g-counter-workbench ${command}$`)]);
-  });
+  ])(
+    "input that contains the node's own messages gets one warning: %s with the arguments %j needs %s",
+    async (file, args, command) => {
+      const { warnings } = await replay(readFileSync(`test/fixtures/${file}`), args);
+      expect(warnings).toEqual([expect.stringMatching(`line \\d+: .* g-counter-workbench ${command}$`)]);
+    },
+  );
 
-  test('gets no warning if those are only replies, which the node ignores', async () => {
+  test("input that contains the node's own messages gets no warning if those are only replies, which the node ignores", async () => {
     expect((await replay(readFileSync('test/fixtures/challenge.jsonl'))).warnings).toEqual([]);
   });
 
-  test('gets no warning for a request that the node has addressed to itself', async () => {
+  test("input that contains the node's own messages gets no warning for a request that the node has addressed to itself", async () => {
     const toItself = JSON.stringify({ ...read(2), src: 'n1', dest: 'n1' });
     expect((await replay(`${initLine}\n${toItself}\n`)).warnings).toEqual([]);
   });

@@ -32,7 +32,7 @@ describe('a DATA_DIR with unexpanded shell syntax, such as ~, $HOME or quotes', 
   const names = ['~/d', '$HOME/d', '${HOME}/my d', '"srv/d"', `'srv/d'`, '"~/d"', 'd\r'];
 
   test.each(names)(
-    'is rejected in one line that says what to do if the directory %j does not exist',
+    'a DATA_DIR with shell syntax is rejected in one line that says what to do if the directory %j does not exist',
     (name) => {
       expect(() => warningsOf({ DATA_DIR: name })).toThrow(
         /^DATA_DIR would create the directory [^\r\n]*; use the full path, without shell syntax$/,
@@ -43,7 +43,7 @@ describe('a DATA_DIR with unexpanded shell syntax, such as ~, $HOME or quotes', 
   );
 
   test.each(names)(
-    'is accepted with a warning that names the real path if the directory %j exists',
+    'a DATA_DIR with shell syntax is accepted with a warning that names the real path if the directory %j exists',
     (name) => {
       counted(name);
       expect(warningsOf({ DATA_DIR: name })).toEqual([
@@ -53,7 +53,7 @@ describe('a DATA_DIR with unexpanded shell syntax, such as ~, $HOME or quotes', 
   );
 
   test.each(['d', '/srv/my data', 'a~', 'cash$', 'it"s'])(
-    'is not suspected in the ordinary path %s, which causes no warning',
+    'the ordinary path %s in DATA_DIR causes no warning about shell syntax',
     (name) => {
       expect(warningsOf({ DATA_DIR: name })).toEqual([]);
     },
@@ -63,14 +63,17 @@ describe('a DATA_DIR with unexpanded shell syntax, such as ~, $HOME or quotes', 
 describe('an environment variable with quotes around its value', () => {
   const settings = [{ COUNT_VIEWS: '"views/"' }, { NODE_ID: "'web'" }];
 
-  test.each(settings)('is rejected if the data directory is new: %j', (setting) => {
-    expect(() => warningsOf({ ...setting, DATA_DIR: 'd' })).toThrow(
-      `${Object.keys(setting)[0]} has quotes around it, which would become part of the value: set the variable to the bare value`,
-    );
-  });
+  test.each(settings)(
+    'a variable with quotes around its value is rejected if the data directory is new: %j',
+    (setting) => {
+      expect(() => warningsOf({ ...setting, DATA_DIR: 'd' })).toThrow(
+        `${Object.keys(setting)[0]} has quotes around it, which would become part of the value: set the variable to the bare value`,
+      );
+    },
+  );
 
   test.each(settings)(
-    'is accepted with a warning if the data directory already has counters: %j',
+    'a variable with quotes around its value is accepted with a warning if the data directory already has counters: %j',
     (setting) => {
       counted('d');
       expect(warningsOf({ ...setting, DATA_DIR: join(here, 'd') })).toEqual([
@@ -80,7 +83,7 @@ describe('an environment variable with quotes around its value', () => {
   );
 
   test.each([{ CLUSTER: '"shop"' }, { STORE: 'etcd://a', NODE_ID: '"web"' }])(
-    'is accepted with a warning by a new server in a cluster or on etcd, because other servers may use the same value: %j',
+    'a variable with quotes around its value is accepted with a warning by a new server in a cluster or on etcd, because other servers may use the same value: %j',
     (setting) => {
       expect(warningsOf(setting)).toEqual([expect.stringMatching(/^[A-Z_]+ has quotes around it, which is/)]);
     },
@@ -92,16 +95,16 @@ describe('an environment variable with a trailing # comment, which Docker and sy
     { NODE_ID: 'web # the shop' },
     { COUNT_VIEWS: 'readme/ # all' },
     { STORE: 'etcd://a/likes # test' },
-  ])('is rejected: %j', (setting) => {
+  ])('a variable with a trailing comment is rejected: %j', (setting) => {
     expect(() => warningsOf(setting)).toThrow(`${Object.keys(setting)[0]} has a comment after it`);
   });
 
-  test('only causes a warning for CLUSTER, because peers may use the same value', () => {
+  test('a trailing comment in CLUSTER only causes a warning, because peers may use the same value', () => {
     const setting = { CLUSTER: 'shop # not the blog' };
     expect(warningsOf(setting)).toEqual([expect.stringMatching(/^CLUSTER has a comment after it/)]);
   });
 
-  test('is rejected for a DATA_DIR that does not exist, and the error names the comment', () => {
+  test('a DATA_DIR with a trailing comment is rejected if it does not exist, and the error names the comment', () => {
     expect(() => warningsOf({ DATA_DIR: 'd # old' })).toThrow('the comment is part of the name');
   });
 });
@@ -116,7 +119,7 @@ describe('an environment variable with white space around its value', () => {
   ];
 
   test.each(harmful.filter((each) => !('CLUSTER' in each)))(
-    'is rejected if the data directory is new: %j',
+    'white space around the value of a variable is rejected if the data directory is new: %j',
     (setting) => {
       expect(() => warningsOf({ DATA_DIR: 'd', ...setting })).toThrow(
         `${Object.keys(setting)[0]} has white space around it, which would become part of the value: set the variable to the bare value`,
@@ -125,7 +128,7 @@ describe('an environment variable with white space around its value', () => {
   );
 
   test.each(harmful)(
-    'is accepted with a warning if the data directory already has counters: %j',
+    'white space around the value of a variable is accepted with a warning if the data directory already has counters: %j',
     (setting) => {
       counted('d');
       expect(warningsOf({ ...setting, DATA_DIR: join(here, 'd') })).toEqual([
@@ -137,7 +140,7 @@ describe('an environment variable with white space around its value', () => {
   );
 
   test.each(['etcd://a/likes ', ' etcd://a/likes', 'etcd://a/likes\r', 'disk '])(
-    'is rejected for STORE, so that the server does not use a different store by mistake: %j',
+    'white space around the value of a variable is rejected for STORE, so that the server does not use a different store by mistake: %j',
     (STORE) => {
       expect(() => warningsOf({ STORE })).toThrow('STORE');
     },
@@ -150,7 +153,10 @@ describe('an environment variable with white space around its value', () => {
     { ALLOW_HOST: 'count.example.org ', INSECURE: 'yes' },
     { VERBOSE: 'yes ' },
     { MAX_COUNTERS: ' 10\r' },
-  ])('is accepted without a warning for settings where it is harmless: %j', (setting) => {
-    expect(warningsOf({ DATA_DIR: 'd', ...setting })).toEqual([]);
-  });
+  ])(
+    'white space around the value of a variable is accepted without a warning for settings where it is harmless: %j',
+    (setting) => {
+      expect(warningsOf({ DATA_DIR: 'd', ...setting })).toEqual([]);
+    },
+  );
 });

@@ -59,7 +59,7 @@ function expectRefusal(read: () => unknown, line: string): void {
 }
 
 describe.each(SOURCES)('in %s,', (source) => {
-  test.each(VALID)('%s is a secret', (secret) => {
+  test.each(VALID)('%s is accepted as a secret', (secret) => {
     expect(secretsOf(source, secret)).toEqual([secret]);
   });
 
@@ -69,11 +69,11 @@ describe.each(SOURCES)('in %s,', (source) => {
   });
 
   test.each([...BAD_SYNTAX, ...TOO_SHORT, `${OLD} # old`, 'tea and bees in the fog'])(
-    'the line %j stops the start, with a message that does not quote it',
+    'the invalid secret %j keeps the server from starting, with a message that does not quote it',
     (line) => expectRefusal(() => secretsOf(source, `\n# old\n${line}\n${GOOD}`), line),
   );
 
-  test('only comments stop the start', () => {
+  test('a list of secrets that has only comments keeps the server from starting', () => {
     expect(() => secretsOf(source, `#${GOOD}\n`)).toThrow(
       new RegExp(`^${source} .*has only comments.*openssl rand`),
     );
@@ -81,29 +81,29 @@ describe.each(SOURCES)('in %s,', (source) => {
 });
 
 describe('a restricted token', () => {
-  test.each(VALID)('such as %s may read everything', (token) => {
+  test.each(VALID)('a restricted token such as %s may read everything', (token) => {
     expect(restrictedOf(`# old\n${token} read`)).toEqual([token]);
   });
 
-  test.each(BAD_SYNTAX)('such as %j is refused, whatever it permits', (token) =>
+  test.each(BAD_SYNTAX)('a restricted token such as %j is refused, whatever it permits', (token) =>
     expectRefusal(() => restrictedOf(`\n# old\n${token} increment likes/`), token),
   );
 
-  test.each(TOO_SHORT)('as short as %s may read a prefix, but not everything', (token) => {
+  test.each(TOO_SHORT)('a restricted token as short as %s may read a prefix, but not everything', (token) => {
     expect(restrictedOf(`${token} read likes/`)).toEqual([token]);
     expectRefusal(() => restrictedOf(`\n${token} read likes/\n${token} read`), token);
   });
 });
 
 describe('a command that sends a token', () => {
-  test('takes the first line that is not a comment, even a short restricted token', () => {
+  test('a command that sends a token takes the first line that is not a comment, even a short restricted token', () => {
     expect(firstTokenIn(`# ${OLD}\r\n\r\n8c3f6a0d9b\r\n${GOOD}`, 'TOKEN')).toBe('8c3f6a0d9b');
   });
 
   test.each([
     [`#${OLD}`, 'TOKEN has no token'],
     ['\nsécret', 'TOKEN, line 2: expected a token'],
-  ])('refuses %j', (content, message) => {
+  ])('a command refuses to send the token %j', (content, message) => {
     expect(() => firstTokenIn(content, 'TOKEN')).toThrow(message);
   });
 });

@@ -232,7 +232,7 @@ describe('one exchange makes both replicas equal, and no message exceeds the siz
     new Map(Array.from({ length: count }, (_, node) => [`node-${100 + node}`, 3] as const));
 
   test.each(cases.flatMap(([what, prepare]) => [false, true].map((isFromB) => ({ what, prepare, isFromB }))))(
-    'with $what (b initiates the exchange: $isFromB)',
+    'one exchange makes both replicas equal within the size limit, with $what (b initiates the exchange: $isFromB)',
     async ({ prepare, isFromB }) => {
       const pair = new Pair();
       prepare(pair);
@@ -269,7 +269,7 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
   const runAndCheck = ({ a, b }: Pair) => a.antiEntropy.runAndCheck(overText(b, () => {}));
 
   test.each([1000, 5000])(
-    'is sent to the peer with all of its %i totals, in messages within the size limit',
+    'an oversized counter is sent to the peer with all of its %i totals, in messages within the size limit',
     async (totals) => {
       const pair = pairOf();
       pair.a.replica.restore('large', oversized(totals));
@@ -279,7 +279,7 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
     },
   );
 
-  test('is reported as delivered once the peer has all of it', async () => {
+  test('an oversized counter is reported as delivered once the peer has all of it', async () => {
     const pair = pairOf();
     pair.a.replica.restore('large', oversized(1000));
     expect(await runAndCheck(pair)).toEqual({
@@ -291,14 +291,14 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
     expectEqual(pair);
   });
 
-  test('is not reported as delivered if the peer cannot store it', async () => {
+  test('an oversized counter is not reported as delivered if the peer cannot store it', async () => {
     const pair = pairOf();
     pair.a.replica.restore('large', oversized(1000));
     pair.b.replica.maxCounters = equal;
     expect(await runAndCheck(pair)).toMatchObject({ isAllReceived: true, isAllTaken: false });
   });
 
-  test('is not sent again if the peer has it already', async () => {
+  test('an oversized counter is not sent again if the peer has it already', async () => {
     const pair = pairOf();
     pair.both('large', oversized(1000));
     pair.b.replica.add('likes');
@@ -306,7 +306,7 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
     expect(pair.bodies.filter(({ type }) => type === 'update')).toEqual([]);
   });
 
-  test('is fetched whole, together with its lower bound, in messages within the size limit', async () => {
+  test('an oversized counter is fetched whole, together with its lower bound, in messages within the size limit', async () => {
     const pair = pairOf();
     pair.b.replica.restore('large', new Map([...oversized(2500), [LOWER_BOUND, 2 ** 40]]));
     expect(await pair.run()).toMatchObject({ isAllReceived: true });
@@ -317,16 +317,19 @@ describe.each([0, 200])('a counter that is too large for one message, among %i e
   test.each([
     ['refuses them', { type: 'refused', why: 'other-boot', message: '' }],
     ['keeps sending the same slice', { type: 'page', totals: new Map(), end: 'node-1' }],
-  ] as const)('is not reported as received if it asks for slices and the peer %s', async (_, response) => {
-    const { a, b } = pairOf();
-    b.replica.restore('large', oversized(1000));
-    const received = await a.antiEntropy.run(async (body) =>
-      body.type === 'slice' ? response : b.answer(body),
-    );
-    expect(received.isAllReceived).toBe(false);
-  });
+  ] as const)(
+    'an oversized counter is not reported as received if the server asks for slices and the peer %s',
+    async (_, response) => {
+      const { a, b } = pairOf();
+      b.replica.restore('large', oversized(1000));
+      const received = await a.antiEntropy.run(async (body) =>
+        body.type === 'slice' ? response : b.answer(body),
+      );
+      expect(received.isAllReceived).toBe(false);
+    },
+  );
 
-  test('arrives whole when its holder initiates an exchange, after the requests for its slices have failed', async () => {
+  test('an oversized counter arrives whole when its holder initiates an exchange, after the requests for its slices have failed', async () => {
     const pair = pairOf();
     pair.b.replica.restore('large', oversized(5000));
     const ask = overText(pair.b, () => {});
@@ -375,19 +378,19 @@ describe('a server with a duplicate node id', () => {
     return pair;
   }
 
-  test('confirms that the peer has its counts, even if they fill several pages', async () => {
+  test('a server with a duplicate node id confirms that the peer has its counts, even if they fill several pages', async () => {
     const { a, b } = await withManyPages();
     expect(await a.antiEntropy.sendOwn((body) => b.answer(body))).toBe(true);
   });
 
-  test('confirms nothing if the peer does not list its counters', async () => {
+  test('a server with a duplicate node id confirms nothing if the peer does not list its counters', async () => {
     const { a, b } = await withManyPages();
     const ask = async (body: RequestBody): Promise<ResponseBody> =>
       body.type === 'list' ? { type: 'done' } : b.answer(body);
     expect(await a.antiEntropy.sendOwn(ask)).toBe(false);
   });
 
-  test('confirms nothing if it has counted under its plain node id, even if the peer has a larger total for that id', async () => {
+  test('a server with a duplicate node id confirms nothing if it has counted under its plain node id, even if the peer has a larger total for that id', async () => {
     const { a, b } = new Pair();
     a.replica.add('likes', 3);
     await a.replica.useRandomReplicaId();
@@ -395,7 +398,7 @@ describe('a server with a duplicate node id', () => {
     expect(await a.antiEntropy.sendOwn((body) => b.answer(body))).toBe(false);
   });
 
-  test('does not send a lower bound or a total before it has a random replica id', async () => {
+  test('a server with a duplicate node id does not send a lower bound or a total before it has a random replica id', async () => {
     const { a, b } = new Pair();
     a.replica.restore(
       'likes',
@@ -434,7 +437,7 @@ describe('when most counters differ', () => {
   };
 
   test.each([false, true])(
-    'each counter is sent once, without comparing the digests of single counters (b initiates the exchange: %s)',
+    'if most counters differ, each counter is sent once, without comparing the digests of single counters (b initiates the exchange: %s)',
     async (isFromB) => {
       const pair = differing();
       await pair.run(isFromB);
@@ -517,7 +520,7 @@ describe('an exchange with a faulty peer', () => {
     ],
   ];
 
-  test.each(answers)('ends instead of looping forever if the peer %s', async (_what, lie) => {
+  test.each(answers)('an exchange ends instead of looping forever if the peer %s', async (_what, lie) => {
     let lies = 0;
     // Without equal counters, the replicas exchange whole pages. With many, they compare leaf by leaf.
     for (const equal of [0, 200]) {

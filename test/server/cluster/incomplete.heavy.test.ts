@@ -98,8 +98,8 @@ describe.each([
   },
 );
 
-describe('a server whose disk was rolled back loses no increment', () => {
-  test('if its snapshot is empty, and its peer has restarted and reports the digest of an empty Merkle tree', async () => {
+describe('a server whose disk was rolled back', () => {
+  test('a server whose disk was rolled back loses no increment if its snapshot is empty, and its peer has restarted and reports the digest of an empty Merkle tree', async () => {
     const { a, b, count, pass, valueAt, started, startAndCount, requests } = await pair();
     const snapshot = a.disk.snapshot();
     await count(a);
@@ -115,7 +115,7 @@ describe('a server whose disk was rolled back loses no increment', () => {
   });
 
   test.each([1000, 8000])(
-    'if the disk of its peer takes %i ms to store the totals from after the snapshot',
+    'a server whose disk was rolled back loses no increment if the disk of its peer takes %i ms to store the totals from after the snapshot',
     async (hungMs) => {
       const { a, b, count, pass, valueAt } = await pair(() => {});
       const snapshot = a.disk.snapshot();
@@ -139,7 +139,7 @@ describe('a server whose disk was rolled back loses no increment', () => {
 });
 
 describe('a server that cannot merge a counter of its peer', () => {
-  test('takes a new replica id if that counter shows that its disk was rolled back', async () => {
+  test("a server that cannot merge a peer's counter takes a new replica id if that counter shows that its disk was rolled back", async () => {
     const { a, b, give, count, pass, started } = await pair();
     await count(a);
     await give(a, ['k'], new Map([['gone~k3f9qz', 2 ** 52]]));
@@ -153,7 +153,7 @@ describe('a server that cannot merge a counter of its peer', () => {
     expect((await started(a)).disk.replicaId).not.toBe(replicaId);
   });
 
-  test('keeps its replica id if that counter has no larger total for the id', async () => {
+  test("a server that cannot merge a peer's counter keeps its replica id if that counter has no larger total for the id", async () => {
     const { a, b, fill, started } = await pair();
     for (const host of [a, b]) await fill(host);
     const { replicaId } = a.disk;
@@ -166,28 +166,31 @@ describe('a server that stops after its peer has died', () => {
   test.each([
     [MAX_COUNTERS, true],
     [MAX_COUNTERS - 1, false],
-  ])('warns only if the peer has dropped an update (with %i counters: %s)', async (counters, isDropped) => {
-    const { a, b, give, fill, count, pass, run, valueAt, logs } = await pair();
-    // Server a has room for one more counter.
-    await fill(a, MAX_COUNTERS - 1);
-    await pass(10_000);
-    if (counters === MAX_COUNTERS) await give(b, ['last']);
-    await count(a);
-    await pass(100);
-    expect(valueAt(b) === 0).toBe(isDropped);
-    b.kill();
-    await pass(10_000);
-    await run(a.stop());
-    expect(logs.some((line) => line.startsWith('stopped before it could send'))).toBe(isDropped);
-  });
+  ])(
+    'a server that stops after its peer has died warns only if the peer has dropped an update (with %i counters: %s)',
+    async (counters, isDropped) => {
+      const { a, b, give, fill, count, pass, run, valueAt, logs } = await pair();
+      // Server a has room for one more counter.
+      await fill(a, MAX_COUNTERS - 1);
+      await pass(10_000);
+      if (counters === MAX_COUNTERS) await give(b, ['last']);
+      await count(a);
+      await pass(100);
+      expect(valueAt(b) === 0).toBe(isDropped);
+      b.kill();
+      await pass(10_000);
+      await run(a.stop());
+      expect(logs.some((line) => line.startsWith('stopped before it could send'))).toBe(isDropped);
+    },
+  );
 });
 
-describe('a removed server does not log that it can be stopped', () => {
+describe('the handover of a removed server', () => {
   test.each([
     ['learns', false],
     ['does not learn', true],
   ])(
-    'while only another removed server has its counts, if it %s of that removal',
+    'a removed server does not log that it can be stopped while only another removed server has its counts, if it %s of that removal',
     async (_, isGossipLost) => {
       const { machine, started, count, pass, run, valueAt, requests, logs } = begin(['a', 'b', 'c']);
       const [a, b, c] = [
@@ -217,7 +220,7 @@ describe('a removed server does not log that it can be stopped', () => {
     },
   );
 
-  test('if it learns during its handover that the receiver has been removed, and the receiver does not say so', async () => {
+  test('a removed server does not log that it can be stopped if it learns during its handover that the receiver has been removed, and the receiver does not say so', async () => {
     const { a, b, count, pass, requests, logs } = await pair();
     // Server a never learns of its removal, so it responds as if it were still a member.
     requests.isRejected = ({ body }, to) => to === 'a' && body.type === 'gossip' && body.removals.has('a');
@@ -232,7 +235,7 @@ describe('a removed server does not log that it can be stopped', () => {
     expect([a.peer?.state, b.peer?.state, logs.includes(CAN_BE_STOPPED)]).toEqual(['serving', 'out', false]);
   });
 
-  test('while its disk may still store an increment, whose retry it would then acknowledge', async () => {
+  test('a removed server does not log that it can be stopped while its disk may still store an increment, whose retry it would then acknowledge', async () => {
     const { a, b, run, pass, valueAt, logs } = await pair(() => {});
     b.disk.fault = 'hung';
     b.request(({ store }) => store.increment([{ key: 'k', amount: 1 }])).catch(() => {});
@@ -244,7 +247,7 @@ describe('a removed server does not log that it can be stopped', () => {
     expect([valueAt(a), logs.includes(CAN_BE_STOPPED)]).toEqual([1, true]);
   });
 
-  test('after it has been registered again during its handover', async () => {
+  test('a removed server does not log that it can be stopped after it has been registered again during its handover', async () => {
     const { machine, started, count, pass, run, logs } = begin(['a', 'b', 'c']);
     const [a, b] = [await started(machine('a')), await started(machine('b'))];
     await count(b);

@@ -77,7 +77,7 @@ test.each([
   expect(values()).toEqual([390, 390, 390]);
 });
 
-test('a merged floor counts the totals that come with it', async () => {
+test('the totals in a merge count towards the floor in the same merge', async () => {
   const { a, b, run, pass, values } = await cluster();
   await run(add(b, 5));
   expect(await run(mergeAt(a, { shop: 30, [LOWER_BOUND]: 100 }))).toBe(100);
@@ -186,7 +186,7 @@ test.each(['starts again', 'is removed'])(
   },
 );
 
-test('an increment is refused if the bound above it is still being written', async () => {
+test("an increment is refused while a lower bound above its counter's value is still being written", async () => {
   const { a, run } = await cluster();
   const [, added] = (await run(Promise.allSettled([storeBound(a, 1000), add(a, 1)]))) ?? [];
   expect(added).toMatchObject({ status: 'rejected', reason: { code: 'unavailable' } });
@@ -202,7 +202,7 @@ test('the retry of a counted increment is answered although its counter has got 
   expect((await send())?.values).toEqual([1]);
 });
 
-test('a larger bound that arrives during a conversion is only converted after a fetch of its own', async () => {
+test('a larger bound that arrives during a conversion is only converted after the counter has been fetched from the members again', async () => {
   const { a, b, c, run, pass, values, holdUpdates, releaseUpdates } = await cluster();
   holdUpdates();
   c.pause();
@@ -246,7 +246,7 @@ test('a counter that has as many totals as --max-nodes allows can still be raise
   expect(await count(a, 'l')).toBe(2001);
 });
 
-test('a thousand syncs at once share a few fetches', async () => {
+test('a thousand concurrent syncs send only a few requests to the members', async () => {
   const { a, run, requests } = await cluster();
   let fetches = 0;
   requests.isRejected = ({ body }) => {

@@ -144,7 +144,7 @@ describe('an index that is built over existing counters', () => {
     return replica;
   };
 
-  test('has the same root digest as an index that was updated as the counters were added', () => {
+  test('an index that is built over existing counters has the same root digest as an index that was updated as the counters were added', () => {
     const old = new Side(before());
     const seeing = new Side(new MemoryReplica('node-1'));
     seeing.replica.add('likes', 3);
@@ -158,14 +158,14 @@ describe('an index that is built over existing counters', () => {
     expect(old.index.tree.root).toBe(seeing.index.tree.root);
   });
 
-  test('lists each of these counters in its leaf', () => {
+  test('an index that is built over existing counters lists each of these counters in its leaf', () => {
     const old = new Side(before());
     for (const counter of ['likes', 'views']) {
       expect(old.index.leaf(leafOfKey(counter))).toEqual([old.replica.counters.get(counter)]);
     }
   });
 
-  test('records a later increment in its list of changes and in its leaf', () => {
+  test('an index that is built over existing counters records a later increment in its list of changes and in its leaf', () => {
     const { replica, index } = new Side(before());
     replica.add('likes', 2);
     expect(index.changes.at(index.changes.position)).toMatchObject({ key: 'likes', own: 5 });

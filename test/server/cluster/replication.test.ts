@@ -94,7 +94,7 @@ describe('digests', () => {
 describe('a server that is still building its Merkle index', () => {
   const KEYS = Array.from({ length: 2 * SLICE_COUNTERS + 1 }, (_, n) => `key-${n}`);
 
-  test('sends all of its counters in an exchange', async () => {
+  test('a server that is still building its Merkle index sends all of its counters in an exchange', async () => {
     const { clock, replica, other, peer, replication, network } = setUp();
     for (const key of KEYS) replica.add(key);
     // The peer has the counters that a partly built index contains, so such an index would look equal to the peer's.
@@ -105,7 +105,7 @@ describe('a server that is still building its Merkle index', () => {
     expect(other.replica.counters.size).toBe(KEYS.length);
   });
 
-  test('responds to a comparison only when the index is complete', async () => {
+  test('a server that is still building its Merkle index responds to a comparison only when the index is complete', async () => {
     const { clock, replica, other, peer, replication } = setUp();
     for (const key of KEYS) replica.add(key);
     for (const key of KEYS.toSorted().slice(0, SLICE_COUNTERS))
@@ -135,8 +135,8 @@ test('a comparison fails if another process takes over the address of the peer',
   await expect(clock.run(replication.exchange(peer))).rejects.toThrow('refused');
 });
 
-describe('a peer may lack counts', () => {
-  test('from the moment of a change until it has acknowledged the update', async () => {
+describe('what a server knows about the counts of a peer', () => {
+  test('a peer is reported as possibly lacking counts from the moment of a change until it has acknowledged the update', async () => {
     const { replica, peer, replication, network, pass, join } = setUp();
     replica.add('likes');
     await join();
@@ -150,7 +150,7 @@ describe('a peer may lack counts', () => {
     expect(replication.mayLack(peer)).toBe(false);
   });
 
-  test('if it has acknowledged an update, but not a change from while that update was in flight', async () => {
+  test('a peer is reported as possibly lacking counts if it has acknowledged an update, but not a change from while that update was in flight', async () => {
     const { replica, peer, replication, network, pass, join } = setUp();
     await join();
     network.intercept = () => {
@@ -163,7 +163,7 @@ describe('a peer may lack counts', () => {
     expect(replication.mayLack(peer)).toBe(true);
   });
 
-  test('if this server has counted during a comparison, and the update has not arrived', async () => {
+  test('a peer is reported as possibly lacking counts if this server has counted during a comparison, and the update has not arrived', async () => {
     const { clock, replica, peer, replication, network, join } = setUp();
     await join();
     network.intercept = () => (replica.add('likes'), { type: 'differ', nodes: [] });
@@ -172,7 +172,7 @@ describe('a peer may lack counts', () => {
   });
 
   test.each([false, true])(
-    'if totals of a third server have arrived since it stopped being a peer (after a later exchange: %s)',
+    'a peer is reported as possibly lacking counts if totals of a third server have arrived since it stopped being a peer (after a later exchange: %s)',
     async (isExchanged) => {
       const { clock, replica, peer, replication, join } = setUp();
       replica.add('likes');
@@ -185,7 +185,7 @@ describe('a peer may lack counts', () => {
     },
   );
 
-  test('if it refuses a counter in a comparison, even if it does not report that', async () => {
+  test('a peer is reported as possibly lacking counts if it refuses a counter in a comparison, even if it does not report that', async () => {
     const { replica, other, peer, replication, join } = setUp();
     replica.add('likes');
     other.replica.maxCounters = 0;
@@ -193,7 +193,7 @@ describe('a peer may lack counts', () => {
     expect(replication.mayLack(peer)).toBe(true);
   });
 
-  test('until a comparison has succeeded, even if it acknowledges every update', async () => {
+  test('a peer is reported as possibly lacking counts until a comparison has succeeded, even if it acknowledges every update', async () => {
     const { replica, peer, replication, pass } = setUp();
     replica.add('likes');
     replication.join(peer, false);
@@ -202,7 +202,7 @@ describe('a peer may lack counts', () => {
     expect(replication.mayLack(peer)).toBe(true);
   });
 
-  test('if it has fallen so far behind that the updates skip changes, and the comparison in their place fails', async () => {
+  test('a peer is reported as possibly lacking counts if it has fallen so far behind that the updates skip changes, and the comparison in their place fails', async () => {
     const { replica, other, peer, replication, network, pass, join } = setUp();
     await join();
     network.intercept = ({ type }) => (type === 'compare' ? REFUSED : undefined);
@@ -214,7 +214,7 @@ describe('a peer may lack counts', () => {
     expect([other.replica.value('skipped'), replication.mayLack(peer)]).toEqual([0, true]);
   });
 
-  test('if it reports a dropped update after it has moved to a second address', async () => {
+  test('a peer is reported as possibly lacking counts if it reports a dropped update after it has moved to a second address', async () => {
     const { clock, replica, peer, replication, pass, join } = setUp();
     replica.add('likes');
     await join();
@@ -227,7 +227,7 @@ describe('a peer may lack counts', () => {
     expect(replication.mayLack(moved)).toBe(true);
   });
 
-  test('if it reports a dropped update during a comparison that began earlier', async () => {
+  test('a peer is reported as possibly lacking counts if it reports a dropped update during a comparison that began earlier', async () => {
     const { clock, replica, peer, replication, network, join } = setUp();
     replica.add('likes');
     await join();

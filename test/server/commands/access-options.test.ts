@@ -22,16 +22,22 @@ describe.each<[string, Variables]>([
     [['--host', '0.0.0.0', '--public'], { INSECURE: 'no' }],
     [['--allow-host', 'count.example.org'], {}],
     [[], { ALLOW_HOST: 'count.example.org' }],
-  ])('that others can reach through %j %j only starts with a token or --insecure', (args, variables) => {
-    expect(() => optionsOf(args, variables)).toThrow(/opens this server .* --token-file, or --insecure/);
-    expect(optionsOf(args, { ...variables, TOKEN }).tokens).toEqual([TOKEN]);
-    expect(optionsOf([...args, '--insecure'], variables).isInsecure).toBe(true);
-    expect(optionsOf(args, { ...variables, INSECURE: 'yes' }).isInsecure).toBe(true);
-  });
+  ])(
+    'a server that others can reach through %j %j only starts with a token or --insecure',
+    (args, variables) => {
+      expect(() => optionsOf(args, variables)).toThrow(/opens this server .* --token-file, or --insecure/);
+      expect(optionsOf(args, { ...variables, TOKEN }).tokens).toEqual([TOKEN]);
+      expect(optionsOf([...args, '--insecure'], variables).isInsecure).toBe(true);
+      expect(optionsOf(args, { ...variables, INSECURE: 'yes' }).isInsecure).toBe(true);
+    },
+  );
 
-  test.each(['127.0.0.1', '127.0.0.2', 'localhost', '::1'])('starts without a token on %s', (host) => {
-    expect(optionsOf(['--host', host], { PRIVATE: 'no' }).tokens).toBeUndefined();
-  });
+  test.each(['127.0.0.1', '127.0.0.2', 'localhost', '::1'])(
+    'a server starts without a token on %s',
+    (host) => {
+      expect(optionsOf(['--host', host], { PRIVATE: 'no' }).tokens).toBeUndefined();
+    },
+  );
 
   test.each<[string[], Variables, boolean]>([
     [[], {}, false],
@@ -43,9 +49,12 @@ describe.each<[string, Variables]>([
     [['--public'], {}, true],
     [['--public'], { PRIVATE: 'no' }, true],
     [[], { PRIVATE: 'off', PUBLIC: 'yes' }, true],
-  ])('with a token, %j and %j is public: %s', (args, variables, isPublic) => {
-    expect(optionsOf(args, { ...variables, TOKEN }).isPublic).toBe(isPublic);
-  });
+  ])(
+    'whether a server with a token is public follows from the flags %j and the variables %j: %s',
+    (args, variables, isPublic) => {
+      expect(optionsOf(args, { ...variables, TOKEN }).isPublic).toBe(isPublic);
+    },
+  );
 
   test.each<[string[], Variables]>([
     [['--public', '--private'], {}],
@@ -53,7 +62,7 @@ describe.each<[string, Variables]>([
     [['--private'], { PUBLIC: 'yes' }],
     [[], { PRIVATE: 'no' }],
     [[], { PRIVATE: '0', PUBLIC: 'no' }],
-  ])('with a token refuses to start with %j and %j, and names --public', (args, variables) => {
+  ])('a server with a token refuses to start with %j and %j, and names --public', (args, variables) => {
     expect(() => optionsOf(args, { ...variables, TOKEN })).toThrow('--public');
   });
 });

@@ -50,16 +50,16 @@ function fakeServer(onHealth: RequestListener): Promise<string> {
   );
 }
 
-describe.each(['starting', 'joining'])('while the server is %s, an export', (status) => {
-  test('waits without a message, and then has all counters', async () => {
+describe.each(['starting', 'joining'])('an export from a server that is %s', (status) => {
+  test("during the server's start, an export waits without a message, and then has all counters", async () => {
     expect(await exportFrom(await readyAfter(says(status), says(status)))).toEqual(COMPLETE);
   });
 
-  test('keeps waiting if the server stops responding, as during a restart', async () => {
+  test("during the server's start, an export keeps waiting if the server stops responding, as during a restart", async () => {
     expect(await exportFrom(await readyAfter(says(status), 'no request', says('joining')))).toEqual(COMPLETE);
   });
 
-  test('stops waiting if the disk fails', async () => {
+  test("during the server's start, an export stops waiting if the disk fails", async () => {
     let checks = 0;
     const address = await fakeServer((_, response) => {
       response.writeHead(503).end(JSON.stringify({ status: checks++ === 0 ? status : 'read-only' }));
@@ -67,7 +67,7 @@ describe.each(['starting', 'joining'])('while the server is %s, an export', (sta
     expect(await exportFrom(address)).toEqual(COMPLETE);
   });
 
-  test('says on a terminal what it waits for, and then erases that line', async () => {
+  test("during the server's start, an export says on a terminal what it waits for, and then erases that line", async () => {
     const address = await readyAfter(says(status));
     expect(await exportFrom(address, { setUp: 'process.stderr.isTTY = true' })).toEqual({
       ...COMPLETE,
@@ -76,7 +76,7 @@ describe.each(['starting', 'joining'])('while the server is %s, an export', (sta
   });
 
   test.each(['csv', 'json'])(
-    'as %s fails with one line and no output when its time is up',
+    'an export as %s fails with one line and no output if the server does not finish starting in time',
     async (format) => {
       const setUp = 'const now = performance.now.bind(performance); performance.now = () => 1000 * now()';
       expect(await exportFrom(await withHealth(says(status)), { format, setUp })).toEqual({
@@ -87,7 +87,7 @@ describe.each(['starting', 'joining'])('while the server is %s, an export', (sta
     },
   );
 
-  test('waits for one minute, with a backoff', async () => {
+  test("during the server's start, an export waits for one minute, with a backoff", async () => {
     let nowMs = 0;
     let waits = 0;
     const clock: Clock = {
@@ -120,7 +120,7 @@ test('an export from a removed server fails at once without output, and names /b
   });
 });
 
-describe('an export is complete and silent if /health', () => {
+describe('an export without a usable answer from /health', () => {
   test.each<[string, Fate]>([
     ['reports a failed disk', says('read-only')],
     ['reports that etcd is full', says('etcd-full')],
@@ -129,15 +129,15 @@ describe('an export is complete and silent if /health', () => {
     ['gets JSON without a status', [503, 'null']],
     ['belongs to another service', [200, '{"status":"starting"}']],
     ['loses its connection', 'no request'],
-  ])('%s', async (_, fate) => {
+  ])('an export is complete and silent if /health %s', async (_, fate) => {
     expect(await exportFrom(await withHealth(fate))).toEqual(COMPLETE);
   });
 
-  test('gets no response', async () => {
+  test('an export is complete and silent if /health gets no response', async () => {
     expect(await exportFrom(await fakeServer(() => {}))).toEqual(COMPLETE);
   });
 
-  test('is answered by a proxy that then drops the connection without notice', async () => {
+  test('an export is complete and silent if /health is answered by a proxy that then drops the connection without notice', async () => {
     const address = await fakeServer(({ socket }, response) => {
       response.end('{"status":"ok"}');
       socket.prependListener('data', () => socket.destroy());

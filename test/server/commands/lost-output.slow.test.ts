@@ -86,14 +86,14 @@ describe.each([
   ])('as %s with the prefix "%s"', { skip }, (format, prefix) => {
     const args = () => ['export', ...source, '--format', format, '--prefix', prefix];
 
-    test('is the same in a file as in a pipe', async () => {
+    test('an export is the same in a file as in a pipe', async () => {
       const file = newFile();
       const exit = await run('sh', ['-c', '"$@" >"$0"', file, SERVER, ...args()]);
       expect(exit).toMatchObject({ status: 0, stderr: '' });
       expect(readFileSync(file, 'utf8')).toBe((await run(SERVER, args())).stdout);
     });
 
-    test('fails with a one-line error if its output file fills up, even at the last byte, and succeeds if the output just fits', async () => {
+    test('an export fails with a one-line error if its output file fills up, even at the last byte, and succeeds if the output just fits', async () => {
       const { length } = (await run(SERVER, args())).stdout;
       for (const room of [0, length >> 1, length - 1])
         expect(await withRoom(room, args())).toMatchObject(incomplete('EFBIG'));
@@ -138,12 +138,12 @@ describe(`when an export syncs its file${straceSuffix}`, { skip: !hasStrace }, (
     return run('sh', ['-c', '"$@" >"$0"', newFile(), ...strace, SERVER, 'export', ...urlOf(server)]);
   };
 
-  test('it fails with one line if the file system only then reports a full disk, as NFS can', async () => {
+  test('an export fails with one line if the file system only reports a full disk at the sync, as NFS can', async () => {
     expect(await exportWith('ENOSPC')).toMatchObject(incomplete('ENOSPC'));
   });
 
   test.each(['EINVAL', 'EOPNOTSUPP', 'ENOSYS'])(
-    'it succeeds if the file system says with %s that it cannot sync',
+    'an export succeeds if the file system says with %s that it cannot sync',
     async (code) => expect(await exportWith(code)).toMatchObject({ status: 0, stderr: '' }),
   );
 });
@@ -164,14 +164,14 @@ test("an export to a file succeeds under Node's permission model, which forbids 
   expect(readFileSync(file, 'utf8')).toBe(CSV);
 });
 
-describe('although its output is cut short,', () => {
-  test('import stores all counters and exits with status 0', async () => {
+describe('a command whose output is cut short', () => {
+  test('import stores all counters and exits with status 0 although its output is cut short', async () => {
     const url = urlOf(await startServer());
     expect(await withRoom(5, ['import', '--from', csvFile, '--yes', ...url])).toMatchObject({ status: 0 });
     expect((await run(SERVER, ['export', ...url, '--format', 'csv'])).stdout).toBe(CSV);
   });
 
-  test('restore creates the data directory and exits with status 0', async () => {
+  test('restore creates the data directory and exits with status 0 although its output is cut short', async () => {
     const small = await startServer();
     await small.increment('k', 7);
     const [backup, dataDir] = [newFile(), newFile()];
@@ -186,14 +186,14 @@ describe('although its output is cut short,', () => {
     expect((await (await startServer({ dataDir })).read('k')).value).toBe(7);
   });
 
-  test('health exits with status 0 for a healthy server', async () => {
+  test('health exits with status 0 for a healthy server although its output is cut short', async () => {
     expect(await withRoom(5, ['health', '--port', `${server.port}`])).toMatchObject({
       status: 0,
       stderr: '',
     });
   });
 
-  test('the server keeps counting and stops cleanly', async () => {
+  test('the server keeps counting and stops cleanly although its output is cut short', async () => {
     const port = await freePort();
     const flags = ['--port', `${port}`, '--data-dir', newFile(), '--disable-discovery', '--verbose'];
     const program = startWithRoom(5, flags, '2>&1');

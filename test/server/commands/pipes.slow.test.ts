@@ -108,7 +108,7 @@ describe.each(Object.entries(WAYS))('with a secret from %s', (_, through) => {
     return folder.start(before, `${others} ${flag} ${path}`);
   }
 
-  test('a server accepts the main token, and at SIGHUP keeps it, says so, and reloads its regular files', async () => {
+  test('with a secret from a pipe, a server accepts the main token, and at SIGHUP keeps it, says so, and reloads its regular files', async () => {
     const folder = new Folder();
     const server = await startWith('--token-file', 'token', '--tokens-file tokens', folder).serving();
     expect(await accepted(server)).toEqual([FIRST, PUBLIC]);
@@ -117,13 +117,13 @@ describe.each(Object.entries(WAYS))('with a secret from %s', (_, through) => {
     expect(await accepted(server)).toEqual([FIRST, LATER]);
   });
 
-  test('a server accepts the restricted tokens, and keeps them at SIGHUP', async () => {
+  test('with a secret from a pipe, a server accepts the restricted tokens, and keeps them at SIGHUP', async () => {
     const server = await startWith('--tokens-file', 'tokens', '--token-file token').serving();
     expect(await reload(server)).toEqual([keeps(SECRETS, '--tokens-file')]);
     expect(await accepted(server)).toEqual([FIRST, PUBLIC]);
   });
 
-  test('a server keeps the cluster key at SIGHUP, and accepts a peer that has the key in a file', async () => {
+  test('with a secret from a pipe, a server keeps the cluster key at SIGHUP, and accepts a peer that has the key in a file', async () => {
     const server = await startWith('--cluster-key-file', 'key', '--node-id a').serving();
     expect(await reload(server)).toEqual([keeps(SECRETS, '--cluster-key-file')]);
     const flags = `--node-id b --cluster-key-file key --peers 127.0.0.1:${server.port}`;
@@ -134,18 +134,21 @@ describe.each(Object.entries(WAYS))('with a secret from %s', (_, through) => {
 
   const FILES = { cert: 'first.pem', key: 'first.key', ca: 'ca.pem' };
 
-  test.each(Object.entries(FILES))('a server keeps --tls-%s at SIGHUP, and answers', async (kind, file) => {
-    const server = await startWith(
-      `--tls-${kind}`,
-      file,
-      '--tls-cert first.pem --tls-key first.key',
-    ).serving();
-    expect(await reload(server)).toEqual([keeps('the TLS certificate', `--tls-${kind}`)]);
-    expect(await subjectOf(server)).toBe('first');
-  });
+  test.each(Object.entries(FILES))(
+    'with a secret from a pipe, a server keeps --tls-%s at SIGHUP, and answers',
+    async (kind, file) => {
+      const server = await startWith(
+        `--tls-${kind}`,
+        file,
+        '--tls-cert first.pem --tls-key first.key',
+      ).serving();
+      expect(await reload(server)).toEqual([keeps('the TLS certificate', `--tls-${kind}`)]);
+      expect(await subjectOf(server)).toBe('first');
+    },
+  );
 
   test.each(Object.entries({ ...FILES, 'user-file': 'user' }))(
-    'a server that waits for etcd keeps --etcd-%s at SIGHUP',
+    'with a secret from a pipe, a server that waits for etcd keeps --etcd-%s at SIGHUP',
     async (kind, file) => {
       const others = `--store etcds://${await nobody()} --etcd-cert first.pem --etcd-key first.key`;
       const server = startWith(`--etcd-${kind}`, file, others);
@@ -154,7 +157,7 @@ describe.each(Object.entries(WAYS))('with a secret from %s', (_, through) => {
     },
   );
 
-  test('export takes the token', async () => {
+  test('export takes its token from a pipe', async () => {
     const folder = new Folder();
     const server = await folder.start('', '--token-file token').serving();
     const [before, path] = through('token');
@@ -163,7 +166,7 @@ describe.each(Object.entries(WAYS))('with a secret from %s', (_, through) => {
     expect(await run('bash', args, { cwd: folder.path })).toMatchObject({ status: 0, stderr: '' });
   });
 
-  test('a server refuses to start if the pipe is empty', async () => {
+  test('a server refuses to start if the pipe with its secret is empty', async () => {
     expect(await startWith('--token-file', '/dev/null', '').exit).toMatchObject({
       status: 2,
       stderr: expect.stringMatching(/^g-counter-server: --token-file \S+ is empty; see --help\n$/),
@@ -221,21 +224,21 @@ describe('a server whose main token has come from a named pipe', () => {
     return [folder, await server.serving()];
   }
 
-  test('answers requests after a SIGHUP while a writer holds the pipe open, and keeps its token', async () => {
+  test('a server with a token from a named pipe answers requests after a SIGHUP while a writer holds the pipe open, and keeps its token', async () => {
     const [folder, server] = await started();
     folder.holdPipe('pipe', SECOND);
     expect(await reload(server)).toEqual([keeps(SECRETS, '--token-file')]);
     expect(await accepted(server)).toEqual([FIRST, PUBLIC]);
   });
 
-  test('logs an error if another file, which is a regular one, has been deleted', async () => {
+  test('a server with a token from a named pipe logs an error at SIGHUP if one of its regular files has been deleted', async () => {
     const [folder, server] = await started();
     folder.shell('rm tokens');
     expect(await reload(server)).toEqual([failure('--tokens-file tokens cannot be read: ENOENT')]);
     expect(await accepted(server)).toEqual([FIRST, PUBLIC]);
   });
 
-  test('logs an error, and does not wait, if a pipe has replaced a regular file', async () => {
+  test('a server with a token from a named pipe logs an error, and does not wait, if a pipe has replaced a regular file', async () => {
     const [folder, server] = await started();
     folder.shell('rm tokens; mkfifo tokens');
     folder.holdPipe('tokens', `${LATER} increment likes`);

@@ -81,7 +81,7 @@ describe('the restore command', async () => {
   };
   const linesOf = (output: unknown): string[] => String(output).trim().split('\n');
 
-  test('writes the backup into an empty directory, or creates the directory and its parents', async () => {
+  test('restore writes the backup into an empty directory, or creates the directory and its parents', async () => {
     const bytes = await usable();
     const above = temporaryDirectory();
     mkdirSync(join(above, 'empty'));
@@ -95,7 +95,7 @@ describe('the restore command', async () => {
     }
   });
 
-  test('accepts a symbolic link to a directory that contains only lost+found', async () => {
+  test('restore accepts a symbolic link to a directory that contains only lost+found', async () => {
     const bytes = await usable();
     const above = temporaryDirectory();
     mkdirSync(join(above, 'private', 'lost+found'), { recursive: true });
@@ -106,7 +106,7 @@ describe('the restore command', async () => {
 
   const isRoot = process.getuid?.() === 0;
 
-  test('works for a user who may write to the target directory but not to its parent', async () => {
+  test('restore works for a user who may write to the target directory but not to its parent', async () => {
     const bytes = await usable();
     const above = temporaryDirectory();
     const data = join(above, 'data');
@@ -126,7 +126,7 @@ describe('the restore command', async () => {
   });
 
   test.runIf(isRoot)(
-    'gives the restored file to the owner of the directory when it runs as root',
+    'restore gives the restored file to the owner of the directory when it runs as root',
     async () => {
       const data = temporaryDirectory();
       chownSync(data, 1000, 1001);
@@ -136,7 +136,7 @@ describe('the restore command', async () => {
     },
   );
 
-  test('locks the directory against servers while it runs, and leaves no partial counts if it is killed', async () => {
+  test('restore locks the directory against servers while it runs, and leaves no partial counts if it is killed', async () => {
     const bytes = await usable();
     const data = join(temporaryDirectory(), 'data');
     const restoring = spawn('bin/g-counter-server', ['restore', data], {
@@ -158,7 +158,7 @@ describe('the restore command', async () => {
     expect((await server.read('likes')).value).toBe(0);
   });
 
-  test('refuses a truncated, doubled, invalid or empty backup with status 1 and a one-line error, and leaves no files', async () => {
+  test('restore refuses a truncated, doubled, invalid or empty backup with status 1 and a one-line error, and leaves no files', async () => {
     const bytes = await usable();
     for (const input of [
       bytes.subarray(0, -1),
@@ -174,7 +174,7 @@ describe('the restore command', async () => {
     }
   });
 
-  test('refuses a target that is not an empty directory, and invalid arguments, with status 2 and a one-line error', () => {
+  test('restore refuses a target that is not an empty directory, and invalid arguments, with status 2 and a one-line error', () => {
     const used = temporaryDirectory();
     writeFileSync(join(used, 'file'), '');
     for (const args of [[], ['a', 'b'], [used], [join(used, 'file')], ['--data-dir', 'x']]) {

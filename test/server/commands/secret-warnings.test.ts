@@ -25,7 +25,7 @@ const starting = (text: string) => expect.toSatisfy((warning: string) => warning
 
 const VARIABLES = ['__SHOP_TOKEN__', 'null', 'undefined', 'None'];
 
-describe('a main token gets a warning', () => {
+describe('warnings about a main token', () => {
   const expectWarning = (token: string) =>
     expect(warningsWith({ TOKEN: `${MAIN}\n\n${token}` })).toEqual([
       starting(`main token 2 of 2 looks like a placeholder`),
@@ -40,15 +40,15 @@ describe('a main token gets a warning', () => {
     'YOUR_TOKEN_HERE_123',
     'xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx',
     '0'.repeat(32),
-  ])('if it is the placeholder %s', (token) => expectWarning(token));
+  ])('a main token gets a warning if it is the placeholder %s', (token) => expectWarning(token));
 
-  test('only once if it also serves as the cluster key', () => {
+  test('a main token gets a warning only once if it also serves as the cluster key', () => {
     expect(warningsWith({ TOKEN: 'your-token-goes-here' })).toEqual([starting('the main token looks')]);
   });
 });
 
-describe('a cluster key gets a warning', () => {
-  test('of its own if the main token has the same mistake, because each has to be replaced', () => {
+describe('warnings about a cluster key', () => {
+  test('a cluster key gets a warning of its own if the main token has the same mistake, because each has to be replaced', () => {
     const secret = 'your-secret-goes-here';
     expect(warningsWith({ TOKEN: secret, CLUSTER_KEY: secret })).toEqual([
       starting('the main token looks'),
@@ -58,14 +58,17 @@ describe('a cluster key gets a warning', () => {
 });
 
 describe('a line of the file of restricted tokens', () => {
-  test.each(VARIABLES)('gets a warning if its token is %s, whatever it permits', (token) => {
-    expect(warningsAbout(`# The shop\n\n${token} increment orders/`)).toEqual([
-      starting('--tokens-file, line 3: the token looks like a placeholder'),
-    ]);
-  });
+  test.each(VARIABLES)(
+    'a line of the tokens file gets a warning if its token is %s, whatever it permits',
+    (token) => {
+      expect(warningsAbout(`# The shop\n\n${token} increment orders/`)).toEqual([
+        starting('--tokens-file, line 3: the token looks like a placeholder'),
+      ]);
+    },
+  );
 
   test.each(['TOKEN_OF_THE_SHOP', 'your-token-goes-here'])(
-    'with the token %s only gets a warning if it permits reading all counters',
+    'a line of the tokens file with the token %s only gets a warning if it permits reading all counters',
     (token) => {
       expect(warningsAbout(`${token} read likes/\n${token} increment likes/\n${token} read`)).toEqual([
         starting('--tokens-file, line 3: the token '),
@@ -90,7 +93,7 @@ describe('a line of the file of restricted tokens', () => {
     ['read ""', 'prefix seems to include quotes'],
     ["read-key 'likes/green tea'", 'key seems to include quotes'],
     ['read “likes/”', 'prefix seems to include quotes'],
-  ])('gets a warning for the permission %s', (permission, warning) => {
+  ])('a line of the tokens file gets a warning for the permission %s', (permission, warning) => {
     expect(warningsAbout(`${PUBLIC} ${permission}`)).toEqual([
       starting(`--tokens-file, line 1: the ${warning}`),
     ]);
@@ -108,7 +111,7 @@ describe('a line of the file of restricted tokens', () => {
     'https://example.org/tea',
     'sums/2*3',
     "likes/rock 'n' roll",
-  ])('gets no warning for the key %s', (key) => {
+  ])('a line of the tokens file gets no warning for the key %s', (key) => {
     expect(warningsAbout(`${PUBLIC} increment-key:1 ${key}`)).toEqual([]);
   });
 });
@@ -139,7 +142,7 @@ describe('good secrets', () => {
     '0b9e4f1c-7a52-4d36-9c80-e1f2a3b4c5d6',
     `exchange-me-${OLD}`,
     'monkey-kettle-lantern-fog',
-  ])('get no warning: %s', (secret) => {
+  ])('good secrets get no warning: %s', (secret) => {
     expect(warningsWith({ TOKEN: secret, CLUSTER_KEY: secret })).toEqual([]);
     expect(warningsAbout(`${secret} read`)).toEqual([]);
   });
@@ -160,7 +163,7 @@ describe('good secrets', () => {
     ['hex', '0123456789abcdef'],
     ['Base64', `${LETTERS_AND_DIGITS}+/`],
     ['Base64 for URLs', `${LETTERS_AND_DIGITS}-_`],
-  ])('get no warning if they are random texts in %s', (_, alphabet) => {
+  ])('good secrets get no warning if they are random texts in %s', (_, alphabet) => {
     expect(shareOfWarnings(alphabet)).toBe(0);
   });
 });

@@ -21,7 +21,7 @@ describe('--help and --version', () => {
     },
   );
 
-  test('print to stdout and exit with status 0', async () => {
+  test('--help and --version print to stdout and exit with status 0', async () => {
     const { version } = objectFrom(parseJson(readFileSync('package.json', 'utf8')));
     expect(await unserved(['--help'])).toMatchObject({ status: 0, stdout: `${serverHelp}\n`, stderr: '' });
     expect(await unserved(['--version'])).toMatchObject({
@@ -38,7 +38,7 @@ describe('--help and --version', () => {
     [['--port', 'x', '--frobnicate'], {}],
     [[], { PORT: 'x', VERBOSE: 'debug' }],
   ])(
-    'work with the flags %j and the variables %j, with which the server would not start',
+    '--help and --version work with the flags %j and the variables %j, with which the server would not start',
     async (args, env) => {
       expect((await unserved(args, env)).status).toBe(2);
       expect(await unserved([...args, '--help'], env)).toEqual(await unserved(['--help']));
@@ -62,7 +62,7 @@ describe('an invalid port', () => {
     ['a flag', ['--port', 'x'], {}, '--port'],
     ['an environment variable', [], { PORT: 'x' }, 'PORT'],
   ])(
-    'in %s makes the server exit with status 2 and a one-line error that names the option',
+    'an invalid port in %s makes the server exit with status 2 and a one-line error that names the option',
     async (_, args, env, name) => {
       const stderr = `g-counter-server: ${name} takes a whole number from 0 to 65535, not 'x'; see --help\n`;
       expect(await unserved(args, env)).toMatchObject({ status: 2, stdout: '', stderr });
@@ -95,7 +95,7 @@ test('SIGHUP does not terminate a server that is starting, serving or stopping, 
 describe('the data directory', () => {
   const modeOf = (path: string): number => statSync(path).mode & 0o777;
 
-  test('has mode 700 if the server or restore creates it, and missing parents get the usual mode', async () => {
+  test('the data directory has mode 700 if the server or restore creates it, and missing parents get the usual mode', async () => {
     const root = temporaryDirectory();
     const server = await startServer({ dataDir: join(root, 'new/data') });
     writeFileSync(join(root, 'backup'), (await server.get('/backup')).body);
@@ -105,7 +105,7 @@ describe('the data directory', () => {
     expect(modeOf(join(root, 'new'))).toBe(modeOf(join(root, 'usual')));
   });
 
-  test('keeps its mode if it exists', async () => {
+  test('the data directory keeps its mode if it exists', async () => {
     const dataDir = temporaryDirectory();
     chmodSync(dataDir, 0o750);
     await startServer({ dataDir });
@@ -114,7 +114,7 @@ describe('the data directory', () => {
 });
 
 describe('environment variables', () => {
-  test('configure a running server in the same way as flags', async () => {
+  test('environment variables configure a running server in the same way as flags', async () => {
     const dataDir = join(temporaryDirectory(), 'here');
     const env = {
       PORT: '0',
@@ -142,7 +142,7 @@ describe('environment variables', () => {
 });
 
 describe("the server's log", () => {
-  test('has one JSON object per line, and by default only reports the start and the stop', async () => {
+  test("the server's log has one JSON object per line, and by default only reports the start and the stop", async () => {
     const server = await startServer();
     await server.increment('k');
     await server.kill('SIGTERM');
@@ -162,7 +162,7 @@ describe("the server's log", () => {
     ]);
   });
 
-  test('has a line for every request with --verbose, with the path still encoded and without the query', async () => {
+  test("the server's log has a line for every request with --verbose, with the path still encoded and without the query", async () => {
     const server = await startServer({ args: ['--verbose'] });
     await server.post('/counter/incr/k%0A"', {});
     await server.get('/nothing?secret=1');
@@ -178,7 +178,7 @@ describe("the server's log", () => {
     );
   });
 
-  test('can be closed by its reader, and the server keeps counting and stops cleanly', async () => {
+  test("the server's log can be closed by its reader, and the server keeps counting and stops cleanly", async () => {
     const server = await startServer({ args: ['--verbose'] });
     server.child.stderr?.destroy();
     for (const value of [1, 2, 3]) expect(await server.increment('k')).toBe(value);

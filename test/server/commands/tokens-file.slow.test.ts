@@ -61,7 +61,7 @@ describe('reloading the tokens file on SIGHUP', () => {
     server = await start(file);
   });
 
-  test('adds tokens, changes their prefixes and revokes them, without a restart', async () => {
+  test('reloading the tokens file adds tokens, changes their prefixes and revokes them, without a restart', async () => {
     file.write('first increment a/', 'second increment b/');
     expect(await reload(server)).toEqual([READ_AGAIN]);
     expect(await outcome(server, 'a/x', 'first')).toBe('200');
@@ -75,7 +75,7 @@ describe('reloading the tokens file on SIGHUP', () => {
     expect(await outcome(server, 'anything', FULL)).toBe('200');
   });
 
-  test('keeps the previous tokens and logs an error if the new file is invalid', async () => {
+  test('reloading the tokens file keeps the previous tokens and logs an error if the new file is invalid', async () => {
     file.write('first increment a/');
     await reload(server);
     file.write('second increment b/', 'third increment:0 c/');
@@ -86,14 +86,14 @@ describe('reloading the tokens file on SIGHUP', () => {
     expect(await outcome(server, 'b/x', 'second')).toBe('401 unauthorized');
   });
 
-  test('revokes all restricted tokens, but not the main token, if the file has only a comment', async () => {
+  test('reloading the tokens file revokes all restricted tokens, but not the main token, if the file has only a comment', async () => {
     file.write('# none at present');
     await reload(server);
     expect(await outcome(server, 'a/x', 'first')).toBe('401 unauthorized');
     expect(await outcome(server, 'a/x', FULL)).toBe('200');
   });
 
-  test('is independent of reloading the TLS certificate: if one of them fails, the other still succeeds', async () => {
+  test('reloading the tokens file is independent of reloading the TLS certificate: if one of them fails, the other still succeeds', async () => {
     const tokens = new TokensFile('first increment a/');
     const certificate = new Certificate('first');
     const secured = await start(tokens, certificate.args);
@@ -218,7 +218,7 @@ describe('an invalid tokens file', () => {
     ],
     ['only blank lines', ['', '  '], ' is empty'],
     ['more than 1 MiB of text', ['#'.repeat(2 ** 20), ''], ' is longer than 1048576 bytes'],
-  ])('is refused, without revealing a token in the message, if it has %s', (_, lines, why) => {
+  ])('a tokens file is refused, without revealing a token in the message, if it has %s', (_, lines, why) => {
     const file = new TokensFile(...lines);
     const refusal = expect.objectContaining({
       message: expect.stringContaining(`--tokens-file ${file.path}${why}`),
@@ -227,11 +227,11 @@ describe('an invalid tokens file', () => {
     expect(() => tokensIn(file, FULL)).not.toThrow(/(?<!create a )secret|sécret|c47dc47d|likes/);
   });
 
-  test('is refused if there is no main token, because everybody could then increment anyway', () => {
+  test('a tokens file is refused if there is no main token, because everybody could then increment anyway', () => {
     expect(() => tokensIn(new TokensFile('secret increment likes/'))).toThrow('requires --token-file');
   });
 
-  test('makes the server exit with status 2 and a one-line error if TOKENS_FILE names a missing file', () => {
+  test('the server exits with status 2 and a one-line error if TOKENS_FILE names a missing file', () => {
     const env = { PATH: process.env['PATH'], TOKEN: FULL, TOKENS_FILE: 'nowhere' };
     const { status, stderr } = spawnSync('bin/g-counter-server', [], { encoding: 'utf8', env });
     expect(status).toBe(2);
@@ -239,7 +239,7 @@ describe('an invalid tokens file', () => {
   });
 });
 
-describe('SIGHUP claims no reload of a secret from the environment', () => {
+describe('SIGHUP with a secret in the environment', () => {
   const KEY = 'the-key-of-the-cluster';
   const RESTART = 'in the environment needs a restart';
 
@@ -247,13 +247,13 @@ describe('SIGHUP claims no reload of a secret from the environment', () => {
     [{ TOKEN: FULL }, 'TOKEN'],
     [{ CLUSTER_KEY: KEY }, 'CLUSTER_KEY'],
     [{ TOKEN: FULL, CLUSTER_KEY: KEY }, 'TOKEN or CLUSTER_KEY'],
-  ])('with only %j', async (env, names) => {
+  ])('SIGHUP does not report a reload with only %j', async (env, names) => {
     expect(await reload(await startServer({ env }))).toEqual([
       `info: the list of tokens and keys stays as it is, because changing ${names} ${RESTART}`,
     ]);
   });
 
-  test('with ETCD_USER', async () => {
+  test('SIGHUP does not report a reload with ETCD_USER', async () => {
     const args = ['--port', '0', '--store', `etcd://${await nobody()}`];
     const server = new ServerProcess({ isBare: true, args, env: { ETCD_USER: 'app:password' } });
     await server.until(() => server.stderr.includes('waiting for it'));
@@ -262,7 +262,7 @@ describe('SIGHUP claims no reload of a secret from the environment', () => {
     expect(line).toBe(`the login for etcd stays as it is, because changing ETCD_USER ${RESTART}`);
   });
 
-  test('but does report the reload of a file that a variable names, which takes precedence', async () => {
+  test('SIGHUP reports the reload of a file that a variable names, which takes precedence', async () => {
     const server = await startServer({
       env: { TOKEN_FILE: new TokensFile('3e9a'.repeat(16)).path, TOKEN: FULL },
     });

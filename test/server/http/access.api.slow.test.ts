@@ -34,7 +34,7 @@ describe('a server with a token', () => {
     ['a sync', (to: ServerProcess, headers: Headers) => to.get('/counter/sync/k', headers)] as const,
   ];
 
-  test.each(guarded)('refuses %s without the token with 401', async (_, ask) => {
+  test.each(guarded)('a server with a token refuses %s without the token with 401', async (_, ask) => {
     const answer = await ask(server, {});
     expect(errorOf(answer)).toBe('401 unauthorized');
     expect(answer.headers['www-authenticate']).toBe('Bearer');
@@ -48,13 +48,16 @@ describe('a server with a token', () => {
     ]
       .flat()
       .flatMap((header) => guarded.map(([name, ask]) => [header, name, ask] as const)),
-  )('responds with 401 to the incorrect Authorization header %j on %s', async (authorization, _, ask) => {
-    expect(errorOf(await ask(server, { authorization }))).toBe('401 unauthorized');
-    expect((await server.read('k', authorized)).value).toBe(0);
-  });
+  )(
+    'a server with a token responds with 401 to the incorrect Authorization header %j on %s',
+    async (authorization, _, ask) => {
+      expect(errorOf(await ask(server, { authorization }))).toBe('401 unauthorized');
+      expect((await server.read('k', authorized)).value).toBe(0);
+    },
+  );
 
   test.each(['Bearer', 'bearer', 'BEARER '])(
-    'accepts increments, batches, merges and syncs with the token after the authorization scheme %j',
+    'a server with a token accepts increments, batches, merges and syncs with the token after the authorization scheme %j',
     async (scheme) => {
       const open = await startServer({ env: { TOKEN: token } });
       for (const [, ask] of guarded) {
@@ -65,7 +68,7 @@ describe('a server with a token', () => {
     },
   );
 
-  test('checks the token first, so a request without it gets 401 even if its key and body are invalid', async () => {
+  test('a server with a token checks the token first, so a request without it gets 401 even if its key and body are invalid', async () => {
     expect(errorOf(await server.post('/counter/incr/', '{'))).toBe('401 unauthorized');
   });
 });
@@ -104,12 +107,12 @@ describe('a web page (a request with an Origin header)', () => {
 
   test.each(
     [...foreign, friend].flatMap((origin) => writes.map(([name, ask]) => [origin, name, ask] as const)),
-  )('from %s gets 403 for %s if the server has no --allow-origin', async (origin, _, ask) => {
+  )('a web page from %s gets 403 for %s if the server has no --allow-origin', async (origin, _, ask) => {
     expect(errorOf(await ask(alone, { origin }))).toBe('403 foreign_origin');
     expect((await alone.read('k')).value).toBe(0);
   });
 
-  test("from the server's own origin may increment without --allow-origin", async () => {
+  test("a web page from the server's own origin may increment without --allow-origin", async () => {
     for (const name of ['127.0.0.1', 'localhost']) {
       const host = `${name}:${alone.port}`;
       expect(await alone.increment(`own ${name}`, 1, { host, origin: `http://${host}` })).toBe(1);
@@ -117,7 +120,7 @@ describe('a web page (a request with an Origin header)', () => {
   });
 
   test.each(foreign)(
-    'from %s gets 403 for an increment if --allow-origin lists only other origins',
+    'a web page from %s gets 403 for an increment if --allow-origin lists only other origins',
     async (origin) => {
       const answer = await open.post('/counter/incr/foreign', {}, { origin });
       expect(errorOf(answer)).toBe('403 foreign_origin');
@@ -127,7 +130,7 @@ describe('a web page (a request with an Origin header)', () => {
   );
 
   test.each(['/counter/k', '/counters', '/health', '/nothing'])(
-    'gets Access-Control-Allow-Origin for GET %s only if its origin is allowed',
+    'a web page gets Access-Control-Allow-Origin for GET %s only if its origin is allowed',
     async (path) => {
       const allowed = async (server: ServerProcess, origin: string): Promise<unknown> =>
         (await server.get(path, { origin })).headers['access-control-allow-origin'];
@@ -138,7 +141,7 @@ describe('a web page (a request with an Origin header)', () => {
     },
   );
 
-  test('from an allowed origin may write, and gets CORS headers on both successes and errors', async () => {
+  test('a web page from an allowed origin may write, and gets CORS headers on both successes and errors', async () => {
     for (const [server, origin] of [
       [open, friend],
       [wide, 'https://other.example'],
@@ -158,7 +161,7 @@ describe('a web page (a request with an Origin header)', () => {
     }
   });
 
-  test('from an allowed origin may send a CORS preflight request without a token', async () => {
+  test('a web page from an allowed origin may send a CORS preflight request without a token', async () => {
     const guarded = await startServer({ args: ['--allow-origin', friend], env: { TOKEN: token } });
     const preflight = {
       origin: friend,
@@ -175,13 +178,13 @@ describe('a web page (a request with an Origin header)', () => {
     expect(headers['access-control-allow-credentials']).toBeUndefined();
   });
 
-  test('from an origin that is not allowed has its CORS preflight request refused', async () => {
+  test('a web page from an origin that is not allowed has its CORS preflight request refused', async () => {
     const preflight = { origin: 'https://other.example', 'access-control-request-method': 'POST' };
     expect(errorOf(await open.ask('OPTIONS', '/counter/incr/k', preflight))).toBe('403 foreign_origin');
     expect(errorOf(await alone.ask('OPTIONS', '/counter/incr/k', preflight))).toBe('405 method_not_allowed');
   });
 
-  test('gets no Content-Length header in the 204 response to a preflight request, as RFC 9110 requires', async () => {
+  test('a web page gets no Content-Length header in the 204 response to a preflight request, as RFC 9110 requires', async () => {
     // RFC 9110, 8.6: "A server MUST NOT send a Content-Length header field in any response with a status code of 204."
     const { headers } = await open.ask('OPTIONS', '/counter/incr/k', { origin: friend });
     expect(headers['content-length']).toBeUndefined();

@@ -97,7 +97,7 @@ test('fitted() leaves a short text unchanged, and never returns a text wider tha
   );
 });
 
-test('serves badges for keys with a slash, markup or the ending .svg, and a badge with 0 and a custom label for an unknown key', async () => {
+test('the server returns badges for keys with a slash, markup or the ending .svg, and a badge with 0 and a custom label for an unknown key', async () => {
   for (const [key, path] of [
     ['a/b', '/badge/a%2Fb.svg'],
     ['a.svg', '/badge/a.svg.svg'],

@@ -27,7 +27,7 @@ describe.each([
   });
 
   test.each(['', 'NaN', 'Infinity', '05', '+5', '.5', '5.', '0x5', '5n', '1_000', "'5'"])(
-    'with the amount %s, which is not valid JSON, is refused with invalid_json',
+    'an increment with the amount %s, which is not valid JSON, is refused with invalid_json',
     async (amount) => {
       expect(errorOf(await add(amount))).toBe('400 invalid_json');
     },
@@ -84,9 +84,12 @@ describe('an invalid key', () => {
       ['%00', 'a%0Ab', '%0d', '%1f', '%7F', '%C2%80', '%C2%9f'],
       ['%', '%2', 'a%', '%zz', '%u0041', '%ff', '%C3', '%C3%28', '%ED%A0%80', '%F4%90%80%80', '%c0%80'],
     ].flat(),
-  )('%j in the path is refused with invalid_key by reads, increments, merges and syncs', async (segment) => {
-    for (const path of paths) expect(errorOf(await ask(path + segment))).toBe('400 invalid_key');
-  });
+  )(
+    'an invalid key %j in the path is refused with invalid_key by reads, increments, merges and syncs',
+    async (segment) => {
+      for (const path of paths) expect(errorOf(await ask(path + segment))).toBe('400 invalid_key');
+    },
+  );
 
   test.each([
     '""',
@@ -104,12 +107,12 @@ describe('an invalid key', () => {
     'true',
     '["k"]',
     '{}',
-  ])('%s in a batch is refused with invalid_key', async (key) => {
+  ])('an invalid key %s in a batch is refused with invalid_key', async (key) => {
     const body = `{"increments":[{"key":"k"},{"key":${key}}]}`;
     expect(errorOf(await server.post('/counters/incr', body))).toBe('400 invalid_key');
   });
 
-  test('is reported if an increment in a batch has no key', async () => {
+  test('an invalid key is reported if an increment in a batch has no key', async () => {
     expect(errorOf(await server.post('/counters/incr', { increments: [{}] }))).toBe('400 invalid_key');
   });
 });
@@ -123,7 +126,7 @@ describe('a request body', () => {
   };
 
   test.each([65_537, 100_000, 1_000_000])(
-    'of %i bytes is refused with 413, both with Content-Length and with chunked encoding',
+    'a request body of %i bytes is refused with 413, both with Content-Length and with chunked encoding',
     async (bytes) => {
       expect(errorOf(await server.post('/counter/incr/k', padded(bytes)))).toBe('413 body_too_large');
       const answer = await exchange(server.port, chunked(padded(bytes)));
@@ -131,11 +134,11 @@ describe('a request body', () => {
     },
   );
 
-  test('of exactly 65536 bytes is within the size limit, so it reaches the JSON parser', async () => {
+  test('a request body of exactly 65536 bytes is within the size limit, so it reaches the JSON parser', async () => {
     expect(errorOf(await server.post('/counter/incr/k', `${padded(65_535)}x`))).toBe('400 invalid_json');
   });
 
-  test('of 8 MB is refused with 413 before all of it has arrived', async () => {
+  test('a request body of 8 MB is refused with 413 before all of it has arrived', async () => {
     const head = requestText('POST', '/counter/incr/k', { ...json, 'content-length': '8000000' });
     const answer = await exchange(server.port, head, ' '.repeat(2_000_000));
     expect(errorOf(lastResponse(answer))).toBe('413 body_too_large');
@@ -150,12 +153,12 @@ describe('a request body', () => {
     '\0',
     '{"amount":1}\0',
     '['.repeat(60_000),
-  ])('that is not valid JSON is refused with invalid_json (%#)', async (body) => {
+  ])('a request body that is not valid JSON is refused with invalid_json (%#)', async (body) => {
     expect(errorOf(await server.post('/counter/incr/k', body))).toBe('400 invalid_json');
   });
 
   test.each(['fffe', 'feff'])(
-    'with the UTF-16 byte order mark %s is refused with an error that asks for UTF-8',
+    'a request body with the UTF-16 byte order mark %s is refused with an error that asks for UTF-8',
     async (mark) => {
       const body = Buffer.concat([Buffer.from(mark, 'hex'), Buffer.from('{"amount":1}', 'utf16le')]);
       const { body: answer } = await server.ask('POST', '/counter/incr/k', json, body);
@@ -164,7 +167,7 @@ describe('a request body', () => {
   );
 
   test.each(['ff', 'c3', 'c328', 'eda080', 'f4908080', 'c080'])(
-    'with the bytes %s, which are not UTF-8, is refused',
+    'a request body with the bytes %s, which are not UTF-8, is refused',
     async (hex) => {
       const body = Buffer.concat([Buffer.from('{"nodes":{"'), Buffer.from(hex, 'hex'), Buffer.from('":1}}')]);
       expect(errorOf(await server.ask('POST', '/counter/merge/k', json, body))).toBe('400 invalid_json');
@@ -179,14 +182,17 @@ describe('a request body', () => {
     'text/json',
     'xapplication/json',
     '',
-  ])('with the Content-Type %j is refused with 415 by routes that require JSON', async (type) => {
-    for (const path of ['/counter/incr/k', '/counters/incr', '/counter/merge/k']) {
-      if (path === '/counter/incr/k' && type.includes('form')) continue;
-      expect(errorOf(await server.post(path, {}, { 'content-type': type }))).toBe('415 not_json');
-    }
-  });
+  ])(
+    'a request body with the Content-Type %j is refused with 415 by routes that require JSON',
+    async (type) => {
+      for (const path of ['/counter/incr/k', '/counters/incr', '/counter/merge/k']) {
+        if (path === '/counter/incr/k' && type.includes('form')) continue;
+        expect(errorOf(await server.post(path, {}, { 'content-type': type }))).toBe('415 not_json');
+      }
+    },
+  );
 
-  test('without a Content-Type is refused with 415', async () => {
+  test('a request body without a Content-Type is refused with 415', async () => {
     expect(errorOf(await server.ask('POST', '/counter/incr/k', {}, '{}'))).toBe('415 not_json');
   });
 });
@@ -196,32 +202,32 @@ describe('a merge', () => {
     server.post('/counter/merge/k', `{"nodes":${nodes}}`);
 
   test.each(['-1', '1.5', '9007199254740992', '1e400', '"5"', 'null', 'true', '[]', '{}'])(
-    'with the invalid total %s among valid totals is refused with invalid_nodes',
+    'a merge with the invalid total %s among valid totals is refused with invalid_nodes',
     async (total) => {
       expect(errorOf(await merge(`{"node-2":5,"node-3":${total},"node-4":6}`))).toBe('400 invalid_nodes');
     },
   );
 
   test.each(['null', '5', '"x"', '[]', '[["node-2",5]]', 'true'])(
-    'whose nodes field is %s instead of an object is refused with invalid_nodes',
+    'a merge whose nodes field is %s instead of an object is refused with invalid_nodes',
     async (nodes) => {
       expect(errorOf(await merge(nodes))).toBe('400 invalid_nodes');
     },
   );
 
-  test('without a nodes field is refused with invalid_nodes', async () => {
+  test('a merge without a nodes field is refused with invalid_nodes', async () => {
     expect(errorOf(await server.post('/counter/merge/k'))).toBe('400 invalid_nodes');
     expect(errorOf(await server.post('/counter/merge/k', {}))).toBe('400 invalid_nodes');
   });
 
   test.each(['""', '"\\n"', '"\\ud800"', `"${'n'.repeat(257)}"`])(
-    'with the invalid replica id %s is refused with invalid_nodes',
+    'a merge with the invalid replica id %s is refused with invalid_nodes',
     async (name) => {
       expect(errorOf(await merge(`{"node-2":5,${name}:1}`))).toBe('400 invalid_nodes');
     },
   );
 
-  test('whose totals add up to more than 2^53 - 1 is refused with 409 overflow', async () => {
+  test('a merge whose totals add up to more than 2^53 - 1 is refused with 409 overflow', async () => {
     expect(errorOf(await merge(`{"node-2":${MAX},"node-3":1}`))).toBe('409 overflow');
   });
 });
@@ -231,7 +237,7 @@ describe('a request', () => {
     '/nothing /counter /counters/ /counters/x //counter/k /counter//k /. * /% ' +
     '/COUNTER/k /healthz /health/ /../health';
 
-  test.each(nowhere.split(' '))('for the unknown path %s gets 404', async (path) => {
+  test.each(nowhere.split(' '))('a request for the unknown path %s gets 404', async (path) => {
     expect(errorOf(await server.get(path))).toBe('404 not_found');
     expect(errorOf(await server.post(path, {}))).toBe('404 not_found');
   });
@@ -252,39 +258,39 @@ describe('a request', () => {
     ['OPTIONS', '/counter/k', 'GET, HEAD'],
     ['TRACE', '/', 'GET, HEAD'],
     ['M-SEARCH', '/counter/incr/k', 'POST'],
-  ])('%s %s gets 405 with the header Allow: %s', async (method, path, allow) => {
+  ])('a request %s %s gets 405 with the header Allow: %s', async (method, path, allow) => {
     const answer = await server.ask(method, path);
     expect(errorOf(answer)).toBe('405 method_not_allowed');
     expect(answer.headers.allow).toBe(allow);
   });
 
   test.each(['limit=0', 'limit=1001', 'limit=-1', 'limit=1.5', 'limit=x', 'limit=', 'limit=1e9'])(
-    'for a list with ?%s is refused with invalid_limit',
+    'a request for a list with ?%s is refused with invalid_limit',
     async (query) => {
       expect(errorOf(await server.get(`/counters?${query}`))).toBe('400 invalid_limit');
     },
   );
 
   test.each(['cursor=', 'cursor=%21', 'cursor=a', 'cursor=YQ%3D%3D', 'cursor=a%20b'])(
-    'for a list with ?%s is refused with invalid_cursor',
+    'a request for a list with ?%s is refused with invalid_cursor',
     async (query) => {
       expect(errorOf(await server.get(`/counters?${query}`))).toBe('400 invalid_cursor');
     },
   );
 
   test.each(['order=', 'order=values', 'order=Value', 'order=-value'])(
-    'for a list with ?%s is refused with invalid_order',
+    'a request for a list with ?%s is refused with invalid_order',
     async (query) => {
       expect(errorOf(await server.get(`/counters?${query}`))).toBe('400 invalid_order');
     },
   );
 
-  test('for a list with both a cursor and order=value, which has only one page, is refused with invalid_cursor', async () => {
+  test('a request for a list with both a cursor and order=value, which has only one page, is refused with invalid_cursor', async () => {
     expect(errorOf(await server.get('/counters?order=value&cursor=YQ'))).toBe('400 invalid_cursor');
   });
 
   test.each(['%00', 'a%0ab', 'k'.repeat(257)])(
-    'to list or watch the invalid prefix %s is refused with invalid_prefix',
+    'a request to list or watch the invalid prefix %s is refused with invalid_prefix',
     async (prefix) => {
       expect(errorOf(await server.get(`/counters?prefix=${prefix}`))).toBe('400 invalid_prefix');
       expect(errorOf(await server.get(`/counters/watch?prefix=${prefix}`))).toBe('400 invalid_prefix');

@@ -78,16 +78,19 @@ describe('a form or a beacon from a web page', () => {
     ['of a hidden origin', { origin: 'null', 'sec-fetch-site': 'cross-site' }, false],
     ['of another origin, over plain HTTP', { origin: 'http://other.example' }, false],
   ];
-  test.each(cases)('%s, with the headers %j, is counted: %s', async (who, headers, isTaken) => {
-    const path = `/counter/incr/${encodeURIComponent(who)}`;
-    for (const body of ['', 'amount=2']) {
-      const answer = await send(path, body, headers);
-      expect(answer.status).toBe(isTaken ? 200 : 403);
-    }
-    expect((await server.read(who)).value).toBe(isTaken ? 3 : 0);
-  });
+  test.each(cases)(
+    'a form or a beacon %s, with the headers %j, is counted: %s',
+    async (who, headers, isTaken) => {
+      const path = `/counter/incr/${encodeURIComponent(who)}`;
+      for (const body of ['', 'amount=2']) {
+        const answer = await send(path, body, headers);
+        expect(answer.status).toBe(isTaken ? 200 : 403);
+      }
+      expect((await server.read(who)).value).toBe(isTaken ? 3 : 0);
+    },
+  );
 
-  test('gets 401 from a server with a token, even if the token is a field of the form', async () => {
+  test('a form or a beacon gets 401 from a server with a token, even if the token is a field of the form', async () => {
     const guarded = await startServer({
       args: ['--allow-origin', FRIEND],
       env: { TOKEN: 'the-token-of-the-server' },
@@ -124,7 +127,7 @@ describe('a form with a return_to field', () => {
   test.each([
     [`${FRIEND}/post/1?a=b#c`, `${FRIEND}/post/1?a=b#c`],
     ['/thanks', '/thanks'],
-  ])('of %s is counted, and redirects to that page', async (page, location) => {
+  ])('a form with a return_to of %s is counted, and redirects to that page', async (page, location) => {
     for (const [path, key] of [
       ['/counter/incr/returned', 'returned'],
       ['/increment', 'default'],
@@ -143,12 +146,15 @@ describe('a form with a return_to field', () => {
     ['javascript:alert(1)', '403 foreign_origin'],
     ['', '400 invalid_body'],
     ['http://[', '400 invalid_body'],
-  ])('of %j, which is not an allowed page, counts nothing and is refused with %s', async (page, error) => {
-    expect(errorOf(await send('/counter/incr/astray', formOf(page), shown))).toBe(error);
-    expect((await server.read('astray')).value).toBe(0);
-  });
+  ])(
+    'a form with a return_to of %j, which is not an allowed page, counts nothing and is refused with %s',
+    async (page, error) => {
+      expect(errorOf(await send('/counter/incr/astray', formOf(page), shown))).toBe(error);
+      expect((await server.read('astray')).value).toBe(0);
+    },
+  );
 
-  test('of another origin is refused with 403, even with --allow-origin *', async () => {
+  test('a form with a return_to of another origin is refused with 403, even with --allow-origin *', async () => {
     const open = await startServer({ args: ['--allow-origin', '*'] });
     const answer = await open.ask('POST', '/increment', { 'content-type': FORM, ...shown }, formOf(FRIEND));
     expect(errorOf(answer)).toBe('403 foreign_origin');

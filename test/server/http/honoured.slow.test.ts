@@ -28,16 +28,19 @@ describe.each([
     ['constructor=1', 'constructor'],
     ['5', '5'],
     ['=5', ''],
-  ])('with ?%s is refused, names the unknown parameter, and counts nothing', async (query, name) => {
-    const before = await value(key);
-    const answer = await server.post(`${path}?${query}`, body);
-    expect(errorOf(answer)).toBe('400 invalid_query');
-    expect(answer.body).toContain(`unknown parameter '${name}'`);
-    expect(await value(key)).toBe(before);
-  });
+  ])(
+    'an increment with ?%s is refused, names the unknown parameter, and counts nothing',
+    async (query, name) => {
+      const before = await value(key);
+      const answer = await server.post(`${path}?${query}`, body);
+      expect(errorOf(answer)).toBe('400 invalid_query');
+      expect(answer.body).toContain(`unknown parameter '${name}'`);
+      expect(await value(key)).toBe(before);
+    },
+  );
 
   test.each(['_=1700000000', '_amount=5&_from=feed&_from=100%', '__proto__=%FC', 'token=any', '&'])(
-    'with ?%s adds 1, because it has no unknown parameter other than names that begin with an underscore',
+    'an increment with ?%s adds 1, because it has no unknown parameter other than names that begin with an underscore',
     async (query) => {
       const before = await value(key);
       expect((await server.post(`${path}?${query}`, body)).status).toBe(200);
@@ -66,18 +69,24 @@ describe('two names that differ only in a letter beyond ASCII', () => {
     ],
   ] as const;
 
-  test.each(inUrlEncoding)('each count once as %s in UTF-8', async (way, send) => {
-    for (const name of [...NAMES, ...NAMES]) await send(encodeURIComponent(way), encodeURIComponent(name));
-    expect(await value(way)).toBe(2);
-  });
+  test.each(inUrlEncoding)(
+    'two names that differ only in a non-ASCII letter each count once as %s in UTF-8',
+    async (way, send) => {
+      for (const name of [...NAMES, ...NAMES]) await send(encodeURIComponent(way), encodeURIComponent(name));
+      expect(await value(way)).toBe(2);
+    },
+  );
 
-  test.each(inUrlEncoding)('are refused as %s in Latin-1, or with a truncated character', async (_, send) => {
-    for (const name of [...IN_LATIN_1, 'M%C3', 'M%EF%BF%BDller']) {
-      const { status, body } = await send('latin', name);
-      expect([status, body]).toEqual([400, expect.stringContaining('is not UTF-8')]);
-    }
-    expect(await value('latin')).toBe(0);
-  });
+  test.each(inUrlEncoding)(
+    'two names that differ only in a non-ASCII letter are refused as %s in Latin-1, or with a truncated character',
+    async (_, send) => {
+      for (const name of [...IN_LATIN_1, 'M%C3', 'M%EF%BF%BDller']) {
+        const { status, body } = await send('latin', name);
+        expect([status, body]).toEqual([400, expect.stringContaining('is not UTF-8')]);
+      }
+      expect(await value('latin')).toBe(0);
+    },
+  );
 
   test.each([
     ['a form with a raw Latin-1 byte', '/counter/incr/raw', 'x-www-form-urlencoded', 'once=Müller'],
@@ -89,23 +98,29 @@ describe('two names that differ only in a letter beyond ASCII', () => {
       '{"once":"M\\ufffdller"}',
     ],
     ['a batch', '/counters/incr', 'json', '{"increments":[{"key":"raw","once":"M\\ufffdller"}]}'],
-  ])('are refused as once in %s', async (_, path, type, text) => {
-    const { status, body } = await sendBody(path, type, Buffer.from(text, 'latin1'));
-    expect([status, body]).toEqual([400, expect.stringContaining('UTF-8')]);
-    expect(await value('raw')).toBe(0);
-  });
+  ])(
+    'two names that differ only in a non-ASCII letter are refused as once in %s',
+    async (_, path, type, text) => {
+      const { status, body } = await sendBody(path, type, Buffer.from(text, 'latin1'));
+      expect([status, body]).toEqual([400, expect.stringContaining('UTF-8')]);
+      expect(await value('raw')).toBe(0);
+    },
+  );
 
-  test('each count once as Latin-1 in the header X-Idempotency-Key', async () => {
+  test('two names that differ only in a non-ASCII letter each count once as Latin-1 in the header X-Idempotency-Key', async () => {
     for (const name of [...NAMES, ...NAMES])
       await server.post('/counter/incr/header', undefined, { 'x-idempotency-key': `header ${name}` });
     expect(await value('header')).toBe(2);
   });
 
-  test.each(['once', 'idempotency_key'])('both count as ?%s of a view in Latin-1', async (parameter) => {
-    for (const name of IN_LATIN_1)
-      expect((await server.get(`/views/views%2F${parameter}.svg?${parameter}=${name}`)).status).toBe(200);
-    expect(await value(`views/${parameter}`)).toBe(2);
-  });
+  test.each(['once', 'idempotency_key'])(
+    'two names that differ only in a non-ASCII letter both count as ?%s of a view in Latin-1',
+    async (parameter) => {
+      for (const name of IN_LATIN_1)
+        expect((await server.get(`/views/views%2F${parameter}.svg?${parameter}=${name}`)).status).toBe(200);
+      expect(await value(`views/${parameter}`)).toBe(2);
+    },
+  );
 });
 
 test('a label that ends in a truncated UTF-8 character is accepted, and its other characters are decoded correctly', async () => {
@@ -118,11 +133,14 @@ describe('a request for a /views/ badge', () => {
     ['the same ?once= visitor', '?once=v1', {}],
     ['an idempotency key in the query', '?idempotency_key=k', {}],
     ['an idempotency key in a header', '', { 'idempotency-key': 'k' }],
-  ])('with %s counts only once if it is repeated', async (name, query, headers) => {
-    const path = `/views/${encodeURIComponent(`views/${name}`)}.svg${query}`;
-    for (let n = 0; n < 3; n++) expect((await server.get(path, headers)).status).toBe(200);
-    expect(await value(`views/${name}`)).toBe(1);
-  });
+  ])(
+    'a request for a /views/ badge with %s counts only once if it is repeated',
+    async (name, query, headers) => {
+      const path = `/views/${encodeURIComponent(`views/${name}`)}.svg${query}`;
+      for (let n = 0; n < 3; n++) expect((await server.get(path, headers)).status).toBe(200);
+      expect(await value(`views/${name}`)).toBe(1);
+    },
+  );
 
   test.each([
     'amount=5',
@@ -132,11 +150,14 @@ describe('a request for a /views/ badge', () => {
     'onec=a',
     'once=a&once=b',
     'idempotency_key=',
-  ])('with the unusable query ?%s still succeeds, and adds 1', async (query) => {
-    const before = await value('views/odd');
-    expect((await server.get(`/views/views%2Fodd.svg?${query}`)).status).toBe(200);
-    expect(await value('views/odd')).toBe(before + 1);
-  });
+  ])(
+    'a request for a /views/ badge with the unusable query ?%s still succeeds, and adds 1',
+    async (query) => {
+      const before = await value('views/odd');
+      expect((await server.get(`/views/views%2Fodd.svg?${query}`)).status).toBe(200);
+      expect(await value('views/odd')).toBe(before + 1);
+    },
+  );
 });
 
 describe('an idempotency key', () => {
@@ -154,7 +175,7 @@ describe('an idempotency key', () => {
   ];
 
   test.each(spellings)(
-    'in %s is recognized as the same key as in the header Idempotency-Key',
+    'an idempotency key in %s is recognized as the same key as in the header Idempotency-Key',
     async (name, query, headers, id) => {
       const path = `/counter/incr/${encodeURIComponent(name)}`;
       for (let n = 0; n < 2; n++)
@@ -164,7 +185,7 @@ describe('an idempotency key', () => {
     },
   );
 
-  test('in the header Idempotency-Key takes precedence over keys in X-Idempotency-Key and in the query', async () => {
+  test('an idempotency key in the header Idempotency-Key takes precedence over keys in X-Idempotency-Key and in the query', async () => {
     for (const other of ['a', 'b']) {
       const headers = { 'x-idempotency-key': other, 'idempotency-key': 'wins' };
       expect((await server.post(`/counter/incr/wins?idempotency_key=${other}`, {}, headers)).status).toBe(

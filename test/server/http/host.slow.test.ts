@@ -23,7 +23,7 @@ describe('a server that listens on a loopback address', () => {
   ].flat();
 
   test.each(rebound)(
-    'refuses reads and writes with 421 for the unknown Host %j, which prevents DNS rebinding',
+    'a server on a loopback address refuses reads and writes with 421 for the unknown Host %j, which prevents DNS rebinding',
     async (host) => {
       const headers = { host, origin: `http://${host}`, 'sec-fetch-site': 'same-origin' };
       const gets = ['/', '/health', '/count', '/counters', '/counters/watch', '/discovery', '/nothing'];
@@ -40,13 +40,13 @@ describe('a server that listens on a loopback address', () => {
     },
   );
 
-  test('refuses a request whose target is an absolute URL with an unknown host, even if the Host header is localhost', async () => {
+  test('a server on a loopback address refuses a request whose target is an absolute URL with an unknown host, even if the Host header is localhost', async () => {
     const url = `http://evil.example:${alone.port}/count`;
     expect(errorOf(await alone.get(url, { host: 'localhost' }))).toBe('421 unknown_host');
   });
 
   test.each(['HEAD', 'OPTIONS', 'PUT', 'DELETE', 'TRACE'])(
-    'refuses a %s request with an unknown Host with 421',
+    'a server on a loopback address refuses a %s request with an unknown Host with 421',
     async (method) => {
       for (const path of ['/', '/count', '/counter/incr/k', '/nothing']) {
         expect((await alone.ask(method, path, { host: 'evil.example' })).status).toBe(421);
@@ -66,12 +66,15 @@ describe('a server that listens on a loopback address', () => {
     '[fe80::1%25eth0]:80',
     '127.0.0.1.',
     '10.1.2.3:99',
-  ])('accepts the Host %s, which is a localhost name or an IP address', async (host) => {
-    expect((await alone.get('/health', { host })).status).toBe(200);
-  });
+  ])(
+    'a server on a loopback address accepts the Host %s, which is a localhost name or an IP address',
+    async (host) => {
+      expect((await alone.get('/health', { host })).status).toBe(200);
+    },
+  );
 
   test.each(['count.example', 'COUNT.example.:443', 'other.example:8080', 'localhost'])(
-    'accepts the Host %s if --allow-host is set, but still refuses names that are not listed',
+    'a server on a loopback address accepts the Host %s if --allow-host is set, but still refuses names that are not listed',
     async (host) => {
       expect((await named.get('/health', { host })).status).toBe(200);
       expect(errorOf(await named.get('/health', { host: `x.${host.replace(/^l.*/, 'y')}` }))).toBe(
@@ -105,12 +108,12 @@ test('a server accepts the name from its --host option in the Host header, and r
 describe('a server that listens on 0.0.0.0', () => {
   const args = ['--host', '0.0.0.0', '--insecure'];
 
-  test('accepts any Host header by default', async () => {
+  test('a server on 0.0.0.0 accepts any Host header by default', async () => {
     const server = await startServer({ args });
     expect((await server.get('/health', { host: 'any.example' })).status).toBe(200);
   });
 
-  test('accepts only the listed names and IP addresses as the Host if ALLOW_HOST is set', async () => {
+  test('a server on 0.0.0.0 accepts only the listed names and IP addresses as the Host if ALLOW_HOST is set', async () => {
     const server = await startServer({ args, env: { ALLOW_HOST: 'count.example' } });
     expect((await server.get('/health', { host: 'count.example' })).status).toBe(200);
     expect((await server.get('/health', { host: '127.0.0.1' })).status).toBe(200);
@@ -130,9 +133,12 @@ describe('behind a proxy that terminates TLS', () => {
     { host: 'other.example.:80', origin: 'http://other.example', 'x-forwarded-proto': 'https' },
     { host: '[::1]:443', origin: 'https://[::1]' },
     { host: '[0:0:0::1]:8080', origin: 'http://[::1]:8080' },
-  ])("an increment from the server's own page is accepted, with the headers %j", async (headers) => {
-    expect((await named.post('/counter/incr/own', {}, headers)).status).toBe(200);
-  });
+  ])(
+    "behind a TLS proxy, an increment from the server's own page is accepted, with the headers %j",
+    async (headers) => {
+      expect((await named.post('/counter/incr/own', {}, headers)).status).toBe(200);
+    },
+  );
 
   test.each([
     { host: 'count.example:443', origin: 'http://count.example' },
@@ -151,14 +157,14 @@ describe('behind a proxy that terminates TLS', () => {
     { host: '[::1]:8080', origin: 'http://[::2]:8080' },
     { host: 'localhost:8080', origin: 'http://127.0.0.1:8080' },
   ])(
-    'an increment from a page of another origin is refused with 403, with the headers %j',
+    'behind a TLS proxy, an increment from a page of another origin is refused with 403, with the headers %j',
     async (headers) => {
       expect(errorOf(await named.post('/counter/incr/k', {}, headers))).toBe('403 foreign_origin');
       expect((await named.read('k')).value).toBe(0);
     },
   );
 
-  test('an increment from an origin in --allow-origin is accepted, even with Sec-Fetch-Site: cross-site', async () => {
+  test('behind a TLS proxy, an increment from an origin in --allow-origin is accepted, even with Sec-Fetch-Site: cross-site', async () => {
     const friend = 'https://friend.example';
     const server = await startServer({ args: ['--allow-origin', friend] });
     const headers = { origin: friend, 'sec-fetch-site': 'cross-site' };

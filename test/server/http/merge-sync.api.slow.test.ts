@@ -31,19 +31,22 @@ const unchanged = ({ before }: Merged): Merged['after'] => [
   [200, before, before],
 ];
 
-describe('the response of a sync can be merged unchanged into the same server or another server', () => {
+describe('merging the response of /counter/sync into the same server or another server', () => {
   test.each([
     ['of 256 bytes that need escaping in JSON', (n: number) => `${n}`.padEnd(256, '\\"')],
     ['of 256 non-ASCII bytes', (n: number) => `${1000 + n}${'🧮'.repeat(63)}`],
-  ])('for a counter with the maximum of 1000 nodes, with replica ids %s', async (kind, nameOf) => {
-    const names = Array.from({ length: 1000 }, (_, n) => nameOf(n));
-    await server.merge(kind, new Map(names.map((name) => [name, 2 ** 43])));
-    expect((await server.sync(kind)).size).toBe(1000);
-    const merged = await mergedBack(kind);
-    expect(merged.after).toEqual(unchanged(merged));
-  });
+  ])(
+    'the response of /counter/sync can be merged unchanged for a counter with the maximum of 1000 nodes, with replica ids %s',
+    async (kind, nameOf) => {
+      const names = Array.from({ length: 1000 }, (_, n) => nameOf(n));
+      await server.merge(kind, new Map(names.map((name) => [name, 2 ** 43])));
+      expect((await server.sync(kind)).size).toBe(1000);
+      const merged = await mergedBack(kind);
+      expect(merged.after).toEqual(unchanged(merged));
+    },
+  );
 
-  test('for 1000 long replica ids, even if a client has escaped every non-ASCII character in the JSON', async () => {
+  test('the response of /counter/sync can be merged unchanged for 1000 long replica ids, even if a client has escaped every non-ASCII character in the JSON', async () => {
     const names = Array.from({ length: 1000 }, (_, n) => `${1000 + n}${'é'.repeat(126)}`);
     const members = names.map((name) => `"${name}": ${2 ** 43}`.replaceAll('é', '\\u00e9'));
     const body = `{"nodes": {${members.join(', ')}}}`;
@@ -51,7 +54,7 @@ describe('the response of a sync can be merged unchanged into the same server or
   });
 
   test.each(['a/b', '"\\', '🧮'.repeat(64), '\\'.repeat(256), ' ', '%41', '__proto__'])(
-    'for the key %j',
+    'the response of /counter/sync can be merged unchanged for the key %j',
     async (key) => {
       await server.increment(key, 3);
       const merged = await mergedBack(key);
@@ -59,14 +62,14 @@ describe('the response of a sync can be merged unchanged into the same server or
     },
   );
 
-  test('for a counter with a lower bound', async () => {
+  test('the response of /counter/sync can be merged unchanged for a counter with a lower bound', async () => {
     await server.increment('default', 3);
     await server.post('/sync', { count: 10 });
     const merged = await mergedBack('default');
     expect(merged.after).toEqual(unchanged(merged));
   });
 
-  test('for a counter that was never incremented', async () => {
+  test('the response of /counter/sync can be merged unchanged for a counter that was never incremented', async () => {
     const merged = await mergedBack('nothing');
     expect(merged.after).toEqual(unchanged(merged));
   });
@@ -80,7 +83,7 @@ describe('the response of a sync can be merged unchanged into the same server or
     'node-1~zzzzzz',
     'node-1~',
   ])(
-    'after the server has merged a total under %s, which looks like one of its own replica ids',
+    'the response of /counter/sync can be merged unchanged after the server has merged a total under %s, which looks like one of its own replica ids',
     async (name) => {
       const key = `shown ${name}`;
       expect(
@@ -93,7 +96,7 @@ describe('the response of a sync can be merged unchanged into the same server or
   );
 
   test.each([['__proto__'], ['constructor', '7', '-1', ''.padEnd(256, '~')], ['node-1', 'other']])(
-    'for a counter with unusual replica ids such as %s',
+    'the response of /counter/sync can be merged unchanged for a counter with unusual replica ids such as %s',
     async (...names) => {
       const key = `of ${names[0]}`;
       await server.merge(key, new Map(names.map((name) => [name, 5])));
@@ -129,7 +132,7 @@ test('a higher --max-nodes raises the size limit for the body of a merge', async
 
 describe('a merge with a key in its body', () => {
   test.each(['"other"', '"K"', '""', 'null', '5', '["k"]'])(
-    'is refused with invalid_key if that key is %s, which differs from the key in the path',
+    'a merge is refused with invalid_key if the key in its body is %s, which differs from the key in the path',
     async (key) => {
       const body = `{"key":${key},"nodes":{"n":1}}`;
       expect(errorOf(await server.post('/counter/merge/k', body))).toBe('400 invalid_key');

@@ -19,7 +19,7 @@ const ways: Readonly<Record<string, (path: string, once: string) => Promise<Http
 
 describe.each(['ann', '17', '007', 'ä b&c', 'true'])('increments with once=%j', (visitor) => {
   test.each(Object.entries(ways))(
-    'in %s count only the first time, and the response says whether they counted',
+    'increments with once in %s count only the first time, and the response says whether they counted',
     async (way, ask) => {
       const path = `/counter/incr/${encodeURIComponent(`${visitor} ${way}`)}`;
       expect((await ask(path, visitor)).body).toContain('"new_value":1,"counted":true}');

@@ -63,7 +63,7 @@ describe('on a private server, without a token', () => {
   );
   // The OpenAPI document is the same on every server, and its examples can match by chance.
   test.each(requests.filter(([, path]) => !path.startsWith('/openapi.json')))(
-    'the response to %s %s reveals no key or value of a private counter',
+    'for a caller without a token on a private server, the response to %s %s reveals no key or value of a private counter',
     async (method, path) => {
       expect(said(await server.ask(method, path), 'signups')).not.toMatch(SECRET);
     },
@@ -79,23 +79,26 @@ describe('on a private server, without a token', () => {
     '/counters?prefix=signups',
     '/counters/watch',
     '/metrics',
-  ])('GET %s gets the same 401, whether or not the counter exists', async (path) => {
-    const answer = await server.get(path);
-    expect(errorOf(answer)).toBe('401 unauthorized');
-    const other = await server.get(path.replace('signups', 'nothing'));
-    expect([other.status, other.body]).toEqual([answer.status, answer.body]);
-    expect(errorOf(await server.get(path, { 'if-none-match': '*', 'last-event-id': 'x-1' }))).toBe(
-      '401 unauthorized',
-    );
-  });
+  ])(
+    'for a caller without a token on a private server, GET %s gets the same 401, whether or not the counter exists',
+    async (path) => {
+      const answer = await server.get(path);
+      expect(errorOf(answer)).toBe('401 unauthorized');
+      const other = await server.get(path.replace('signups', 'nothing'));
+      expect([other.status, other.body]).toEqual([answer.status, answer.body]);
+      expect(errorOf(await server.get(path, { 'if-none-match': '*', 'last-event-id': 'x-1' }))).toBe(
+        '401 unauthorized',
+      );
+    },
+  );
 
-  test('counters with a --count-views prefix can still be viewed and read', async () => {
+  test('for a caller without a token on a private server, counters with a --count-views prefix can still be viewed and read', async () => {
     expect((await server.get('/views/readme%2Fa.svg')).body).toContain('3<');
     expect((await server.get('/badge/readme%2Fa.svg')).status).toBe(200);
     expect((await server.get('/counter/readme%2Fa')).status).toBe(200);
   });
 
-  test('/health and the HTML page are still served', async () => {
+  test('for a caller without a token on a private server, /health and the HTML page are still served', async () => {
     expect([(await server.get('/health')).status, (await server.get('/')).status]).toEqual([200, 200]);
   });
 });
@@ -145,14 +148,17 @@ describe('a browser that submits a form to a private server', () => {
     '/counter/incr/likes%2Fform?token=page',
     `/counter/incr/likes%2Fform?once=v1&token=page`,
     '/counter/incr/readme%2Fa?token=everywhere',
-  ])('at %s is redirected to a badge URL that it may read', async (path) => {
-    const { status, headers } = await submit(path);
-    expect(status).toBe(303);
-    const badge = new URL(headers.location ?? '', `http://server.example${path}`);
-    expect((await server.get(badge.pathname + badge.search)).body).toContain('</svg>');
-  });
+  ])(
+    'a browser that submits a form to a private server at %s is redirected to a badge URL that it may read',
+    async (path) => {
+      const { status, headers } = await submit(path);
+      expect(status).toBe(303);
+      const badge = new URL(headers.location ?? '', `http://server.example${path}`);
+      expect((await server.get(badge.pathname + badge.search)).body).toContain('</svg>');
+    },
+  );
 
-  test('gets 204 instead of a redirect if its token may not read the badge', async () => {
+  test('a browser that submits a form to a private server gets 204 instead of a redirect if its token may not read the badge', async () => {
     const { status, headers, body } = await submit('/counter/incr/signups?token=counts');
     expect([status, headers.location, body]).toEqual([204, undefined, '']);
   });

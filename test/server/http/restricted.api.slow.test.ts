@@ -63,21 +63,21 @@ describe('the idempotency keys of a restricted token', () => {
   const add = (token: string, key: string, id: string, at: ServerProcess = server) =>
     at.increment(key, 1, { ...bearing(token), 'idempotency-key': id });
 
-  test('do not collide with the same idempotency keys of another token', async () => {
+  test('the idempotency keys of a restricted token do not collide with the same idempotency keys of another token', async () => {
     expect(await add('shop', 'orders/all', 'order-17')).toBe(1);
     expect(await add('page', 'likes/keys', 'order-17')).toBe(1);
     expect(await add('page', 'likes/keys', 'order-18')).toBe(2);
     expect(await add('shop', 'orders/all', 'order-18')).toBe(2);
   });
 
-  test('let each token count an identical request once, unless the main token has sent that request first', async () => {
+  test('the idempotency keys of a restricted token let each token count an identical request once, unless the main token has sent that request first', async () => {
     const values = [];
     for (const token of ['page', 'other', MAIN]) values.push(await add(token, 'likes/same', 'same'));
     for (const token of [MAIN, 'page']) values.push(await add(token, 'likes/same', 'again'));
     expect(values).toEqual([1, 2, 3, 4, 4]);
   });
 
-  test('do not collide with the keys of different requests from a token that has since been removed', async () => {
+  test('the idempotency keys of a restricted token do not collide with the keys of different requests from a token that has since been removed', async () => {
     const { server: own, replace } = await serverWith(LINES);
     await add('shop', 'orders/x', 'shop;n=1;done=0', own);
     for (const id of ['order-17', 'shop;n=99;done=98']) await add('page', 'likes/x', id, own);
@@ -86,12 +86,12 @@ describe('the idempotency keys of a restricted token', () => {
     expect(await add('shop', 'orders/x', 'shop;n=2;done=1', own)).toBe(3);
   });
 
-  test('cannot mark the numbered keys of another token as done', async () => {
+  test('the idempotency keys of a restricted token cannot mark the numbered keys of another token as done', async () => {
     await add('page', 'likes/numbered', 'shop;n=99;done=98');
     expect(await add('shop', 'orders/numbered', 'shop;n=1;done=0')).toBe(1);
   });
 
-  test("are still remembered after the token's permissions change and the server restarts", async () => {
+  test("the idempotency keys of a restricted token are still remembered after the token's permissions change and the server restarts", async () => {
     const { server: first, replace } = await serverWith(LINES);
     expect([await add('page', 'likes/x', 'k', first), await add('page', 'likes/x', 'k', first)]).toEqual([
       1, 1,
@@ -110,7 +110,7 @@ describe('the idempotency keys of a restricted token', () => {
 });
 
 describe('a revoked token', () => {
-  test('has its event streams closed, as does a token that may now read less, while other tokens keep their streams', async () => {
+  test('a revoked token has its event streams closed, as does a token that may now read less, while other tokens keep their streams', async () => {
     const lines = ['gone read orders/', 'narrowed read orders/', 'kept read orders/'];
     const { server: own, replace } = await serverWith(lines);
     const open = async (token: string) => {
@@ -125,7 +125,7 @@ describe('a revoked token', () => {
     expect(await kept.nextCounter()).toMatchObject({ key: 'orders/new' });
   });
 
-  test('gets 401 for a request whose headers arrived before the revocation and whose body arrives after it', async () => {
+  test('a revoked token gets 401 for a request whose headers arrived before the revocation and whose body arrives after it', async () => {
     const { server: own, replace } = await serverWith(LINES);
     const socket = connect(own.port, '127.0.0.1');
     socket.write(

@@ -11,14 +11,14 @@ await server.increment('own');
 const own = await server.replicaId('own');
 
 describe('an increment', () => {
-  test('returns the key, the node id and the new value', async () => {
+  test('an increment returns the key, the node id and the new value', async () => {
     const answer = await server.post('/counter/incr/mykey', { amount: 5 });
     expect(answer.headers['content-type']).toBe('application/json');
     expect(jsonOf(answer)).toEqual({ key: 'mykey', node_id: 'node-1', new_value: 5 });
     expect(jsonOf(await server.post('/counter/incr/mykey', { amount: 3 }))).toMatchObject({ new_value: 8 });
   });
 
-  test('adds 1 if the request has no amount', async () => {
+  test('an increment adds 1 if the request has no amount', async () => {
     await server.post('/counter/incr/default');
     await server.post('/counter/incr/default', {});
     await server.post('/counter/incr/default', '');
@@ -26,14 +26,17 @@ describe('an increment', () => {
     expect((await server.read('default')).value).toBe(4);
   });
 
-  test.each(['1', '9007199254740991', '5e0', '1E2', '7.0'])('accepts the amount %s', async (amount) => {
-    const key = `amount ${amount}`;
-    const answer = await server.post(`/counter/incr/${encodeURIComponent(key)}`, `{"amount":${amount}}`);
-    expect(jsonOf(answer)).toMatchObject({ new_value: Number(amount) });
-  });
+  test.each(['1', '9007199254740991', '5e0', '1E2', '7.0'])(
+    'an increment accepts the amount %s',
+    async (amount) => {
+      const key = `amount ${amount}`;
+      const answer = await server.post(`/counter/incr/${encodeURIComponent(key)}`, `{"amount":${amount}}`);
+      expect(jsonOf(answer)).toMatchObject({ new_value: Number(amount) });
+    },
+  );
 
   test.each(['application/json', 'Application/JSON', 'application/json; charset=utf-8', 'application/json;'])(
-    'accepts a body of type %s',
+    'an increment accepts a body of type %s',
     async (type) => {
       const answer = await server.post('/counter/incr/types', { amount: 1 }, { 'content-type': type });
       expect(answer.status).toBe(200);
@@ -54,11 +57,14 @@ describe('an increment', () => {
       ['amount=5', json, '{"amount":5}'],
       ['amount=5', form, ''],
       ['amount=5', form, 'amount=5'],
-    ])('adds 5 for the query %s, the headers %j and the body %j', async (query, headers, body) => {
-      const before = await valueNow();
-      expect((await server.ask('POST', `${path}?${query}`, headers, body)).status).toBe(200);
-      expect((await valueNow()) - before).toBe(5);
-    });
+    ])(
+      'an increment adds 5 for the query %s, the headers %j and the body %j',
+      async (query, headers, body) => {
+        const before = await valueNow();
+        expect((await server.ask('POST', `${path}?${query}`, headers, body)).status).toBe(200);
+        expect((await valueNow()) - before).toBe(5);
+      },
+    );
 
     test.each([
       ['amount=', {}, undefined],
@@ -75,7 +81,7 @@ describe('an increment', () => {
       ['amount=5', json, '{"amount":null}'],
       ['amount=5', form, 'amount=6'],
     ])(
-      'is refused with invalid_amount for the query %s, the headers %j and the body %j',
+      'an increment is refused with invalid_amount for the query %s, the headers %j and the body %j',
       async (query, headers, body) => {
         const before = await valueNow();
         expect(errorOf(await server.ask('POST', `${path}?${query}`, headers, body))).toBe(
@@ -86,7 +92,7 @@ describe('an increment', () => {
     );
   });
 
-  test('accepts a body with chunked transfer encoding', async () => {
+  test('an increment accepts a body with chunked transfer encoding', async () => {
     const body = '5\r\n{"amo\r\n8\r\nunt":42}\r\n0\r\n\r\n';
     const head = requestText('POST', '/counter/incr/chunks', {
       'content-type': 'application/json',
@@ -100,7 +106,7 @@ describe('an increment', () => {
 });
 
 describe('reading a counter', () => {
-  test('returns the value and the total of each node', async () => {
+  test('reading a counter returns the value and the total of each node', async () => {
     await server.increment('read', 5);
     await server.merge('read', new Map([['node-2', 7]]));
     const answer = await server.get('/counter/read');
@@ -108,19 +114,19 @@ describe('reading a counter', () => {
     expect(jsonOf(answer)).toEqual({ key: 'read', value: 12, nodes: { [own]: 5, 'node-2': 7 } });
   });
 
-  test('returns 0 for a counter that was never incremented, and does not create the counter', async () => {
+  test('reading a counter returns 0 for a counter that was never incremented, and does not create the counter', async () => {
     expect(jsonOf(await server.get('/counter/nobody'))).toEqual({ key: 'nobody', value: 0, nodes: {} });
     expect(jsonOf(await server.get('/counter/sync/nobody'))).toEqual({ key: 'nobody', nodes: {} });
     expect(jsonOf(await server.get('/counters?prefix=nobody'))).toEqual({ counters: [], next_cursor: null });
   });
 
-  test('with HEAD returns the Content-Length of the GET response, and no body', async () => {
+  test('reading a counter with HEAD returns the Content-Length of the GET response, and no body', async () => {
     const { body } = await server.get('/counter/nobody');
     const head = await server.ask('HEAD', '/counter/nobody');
     expect(head).toMatchObject({ status: 200, body: '', headers: { 'content-length': `${body.length}` } });
   });
 
-  test('ignores an unknown query parameter', async () => {
+  test('reading a counter ignores an unknown query parameter', async () => {
     expect(jsonOf(await server.get('/counter/nobody?x=/y'))).toMatchObject({ key: 'nobody' });
   });
 });
@@ -189,7 +195,7 @@ test.each(keys)(
 );
 
 describe('concurrent increments', () => {
-  test('of 2, 100, 3, 7 and 8 add up to 120, and each returns a different new value', async () => {
+  test('concurrent increments of 2, 100, 3, 7 and 8 add up to 120, and each returns a different new value', async () => {
     const values = await Promise.all(
       [2, 100, 3, 7, 8].map((amount) => server.increment('concurrent', amount)),
     );
@@ -198,7 +204,7 @@ describe('concurrent increments', () => {
     expect((await server.read('concurrent')).value).toBe(120);
   });
 
-  test('from 200 clients, 10 each, add up exactly, and each returns a different new value', async () => {
+  test('concurrent increments from 200 clients, 10 each, add up exactly, and each returns a different new value', async () => {
     const [clients, increments] = [200, 10];
     const values = new Set<number>();
     const request = requestText('POST', '/counter/incr/crowd', {}, '{"amount":3}');
@@ -247,7 +253,7 @@ describe('other features of the API', () => {
   );
 
   test.each([String.raw`{"amount":1}`, String.raw`{"\u0061mount":1}`])(
-    'accepts a byte order mark before the JSON body %s',
+    'the server accepts a byte order mark before the JSON body %s',
     async (body) => {
       expect((await server.post('/counter/incr/marked', `\ufeff${body}`)).status).toBe(200);
     },

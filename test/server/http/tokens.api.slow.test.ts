@@ -42,13 +42,13 @@ const batch = (...keys: string[]): object => ({ increments: keys.map((key) => ({
 const value = async (key: string): Promise<number> => (await server.read(key)).value;
 
 describe('a restricted token', () => {
-  test("increments a counter whose key has the token's prefix", async () => {
+  test("a restricted token increments a counter whose key has the token's prefix", async () => {
     expect(await server.increment('likes/one', 2, bearing(ofLikes))).toBe(2);
     expect(await value('likes/one')).toBe(2);
   });
 
   test.each(['likes', 'Likes/x', 'other/likes/x', 'l', 'default', ' likes/x', 'likes%2Fx'])(
-    "gets 403 for the key %j, which does not have the token's prefix",
+    "a restricted token gets 403 for the key %j, which does not have the token's prefix",
     async (key) => {
       const answer = await server.post(`/counter/incr/${encodeURIComponent(key)}`, {}, bearing(ofLikes));
       expect(errorOf(answer)).toBe('403 forbidden');
@@ -56,7 +56,7 @@ describe('a restricted token', () => {
     },
   );
 
-  test("increments a batch in which all keys have the token's prefix", async () => {
+  test("a restricted token increments a batch in which all keys have the token's prefix", async () => {
     const answer = await server.post(
       '/counters/incr',
       batch('likes/a', 'likes/b', 'likes/a'),
@@ -70,7 +70,7 @@ describe('a restricted token', () => {
     ['first', batch('other', 'likes/none', 'likes/none')],
     ['last', batch('likes/none', 'likes/none', 'other')],
   ])(
-    "gets 403 and counts nothing for a batch whose %s key does not have the token's prefix",
+    "a restricted token gets 403 and counts nothing for a batch whose %s key does not have the token's prefix",
     async (_, body) => {
       const headers = { ...bearing(ofLikes), 'idempotency-key': 'same' };
       expect(errorOf(await server.post('/counters/incr', body, headers))).toBe('403 forbidden');
@@ -78,7 +78,7 @@ describe('a restricted token', () => {
     },
   );
 
-  test('does not use up an idempotency key with a refused request, and is still refused after the main token has used that key', async () => {
+  test('a restricted token does not use up an idempotency key with a refused request, and is still refused after the main token has used that key', async () => {
     const headers = { 'idempotency-key': 'once' };
     const refused = await server.post('/counter/incr/mine', {}, { ...headers, ...bearing(ofLikes) });
     expect(errorOf(refused)).toBe('403 forbidden');
@@ -88,7 +88,7 @@ describe('a restricted token', () => {
     expect(await value('mine')).toBe(1);
   });
 
-  test('with two prefixes may increment under both, and the prefixes may have spaces and non-ASCII letters', async () => {
+  test('a restricted token with two prefixes may increment under both, and the prefixes may have spaces and non-ASCII letters', async () => {
     expect(await server.increment('views of /x', 1, bearing(ofTwo))).toBe(1);
     expect(await server.increment('größe/x', 1, bearing(ofTwo))).toBe(1);
     const both = await server.post('/counters/incr', batch('views of /x', 'größe/x'), bearing(ofTwo));
@@ -96,7 +96,7 @@ describe('a restricted token', () => {
     expect(errorOf(await server.post('/counter/incr/views', {}, bearing(ofTwo)))).toBe('403 forbidden');
   });
 
-  test('may use /increment only if its prefix covers the key default', async () => {
+  test('a restricted token may use /increment only if its prefix covers the key default', async () => {
     expect((await server.post('/increment', { amount: 3 }, bearing(ofDefault))).status).toBe(200);
     expect(errorOf(await server.post('/increment', {}, bearing(ofLikes)))).toBe('403 forbidden');
     expect(await value('default')).toBe(3);
@@ -107,7 +107,7 @@ describe('a restricted token', () => {
     ['hearts/b', 1],
     ['claps', 5],
     ['stars', Number.MAX_SAFE_INTEGER],
-  ])('with limits on keys and amounts may increment %s by %i', async (key, amount) => {
+  ])('a restricted token with limits on keys and amounts may increment %s by %i', async (key, amount) => {
     expect(await server.increment(key, amount, bearing(ofPage))).toBe(amount);
   });
 
@@ -117,16 +117,19 @@ describe('a restricted token', () => {
     ['claps', 6],
     ['claps/x', 1],
     ['stars!', 1],
-  ])('with limits on keys and amounts gets 403 for incrementing %s by %i', async (key, amount) => {
-    const before = await value(key);
-    const one = await server.post(`/counter/incr/${encodeURIComponent(key)}`, { amount }, bearing(ofPage));
-    const inQuery = `/counter/incr/${encodeURIComponent(key)}?amount=${amount}`;
-    const other = await server.post(inQuery, {}, bearing(ofPage));
-    expect([errorOf(one), errorOf(other)]).toEqual(['403 forbidden', '403 forbidden']);
-    expect(await value(key)).toBe(before);
-  });
+  ])(
+    'a restricted token with limits on keys and amounts gets 403 for incrementing %s by %i',
+    async (key, amount) => {
+      const before = await value(key);
+      const one = await server.post(`/counter/incr/${encodeURIComponent(key)}`, { amount }, bearing(ofPage));
+      const inQuery = `/counter/incr/${encodeURIComponent(key)}?amount=${amount}`;
+      const other = await server.post(inQuery, {}, bearing(ofPage));
+      expect([errorOf(one), errorOf(other)]).toEqual(['403 forbidden', '403 forbidden']);
+      expect(await value(key)).toBe(before);
+    },
+  );
 
-  test('with a maximum amount has that limit applied to the sum for each counter in a batch', async () => {
+  test('a restricted token with a maximum amount has that limit applied to the sum for each counter in a batch', async () => {
     const before = await value('hearts/c');
     const answer = await server.post('/counters/incr', batch('hearts/c', 'hearts/c'), bearing(ofPage));
     expect(errorOf(answer)).toBe('403 forbidden');
@@ -136,7 +139,7 @@ describe('a restricted token', () => {
     expect(await value('hearts/c')).toBe(before + 1);
   });
 
-  test('with a maximum amount can use once, so that each visitor counts one time', async () => {
+  test('a restricted token with a maximum amount can use once, so that each visitor counts one time', async () => {
     const like = async (once: string): Promise<unknown> =>
       (await server.post('/counter/incr/hearts%2Fe', { once }, bearing(ofPage))).status;
     expect([await like('ann'), await like('ann'), await like('bob')]).toEqual([200, 200, 200]);
@@ -158,7 +161,7 @@ describe('a restricted token', () => {
       403,
     ],
   ])(
-    'with a maximum amount of 1 is accepted only if its batch would really add at most 1: %s',
+    'a restricted token with a maximum amount of 1 is accepted only if its batch would really add at most 1: %s',
     async (name, visits, status) => {
       const key = `hearts/${name}`;
       const increments = visits.map((visit) => ({ key, ...visit }));
@@ -174,7 +177,7 @@ describe('a restricted token', () => {
     ['the main token', FULL, Number.MAX_SAFE_INTEGER],
     ['an unknown token', 'wrong', undefined],
   ])(
-    'can read its maximum amount from /health, which reports max_amount only for valid tokens: %s',
+    'a restricted token can read its maximum amount from /health, which reports max_amount only for valid tokens: %s',
     async (_, token, maxAmount) => {
       expect(
         objectFrom(parseJson((await server.ask('GET', '/health', bearing(token))).body))['max_amount'],
@@ -187,7 +190,7 @@ describe('a restricted token', () => {
     .map(({ first }) => first.slice(1, -1).replace('KEY', 'likes%2Fother'));
 
   test.each(guarded.filter((request) => !/\/incr(?:ement)?\b/.test(request)))(
-    'gets 403 for %s, which the main token may use',
+    'a restricted token gets 403 for %s, which the main token may use',
     async (request) => {
       const [method = '', path = ''] = request.split(' ');
       expect(errorOf(await server.ask(method, path, bearing(ofLikes)))).toBe('403 forbidden');
@@ -196,11 +199,14 @@ describe('a restricted token', () => {
     },
   );
 
-  test.each(['/backup', '/counter/sync/likes%2Fx'])('gets 403 for HEAD %s', async (path) => {
-    expect((await server.ask('HEAD', path, bearing(ofLikes))).status).toBe(403);
-  });
+  test.each(['/backup', '/counter/sync/likes%2Fx'])(
+    'a restricted token gets 403 for HEAD %s',
+    async (path) => {
+      expect((await server.ask('HEAD', path, bearing(ofLikes))).status).toBe(403);
+    },
+  );
 
-  test('gets 403 for a merge before its body is parsed, but a JSON error for a permitted increment with the same body', async () => {
+  test('a restricted token gets 403 for a merge before its body is parsed, but a JSON error for a permitted increment with the same body', async () => {
     expect(errorOf(await server.post('/counter/merge/likes%2Fx', '{', bearing(ofLikes)))).toBe(
       '403 forbidden',
     );
@@ -239,7 +245,7 @@ describe('a web page of an allowed origin', () => {
     ['GET', '/count'],
     ['GET', '/health'],
   ])(
-    'passes the CORS preflight for %s %s with Authorization and the other headers that the client sends',
+    'a web page of an allowed origin passes the CORS preflight for %s %s with Authorization and the other headers that the client sends',
     async (method, path) => {
       const names = ['authorization', 'content-type', 'idempotency-key', 'last-event-id'];
       const { status, headers } = await server.ask('OPTIONS', path, {
@@ -259,11 +265,14 @@ describe('a web page of an allowed origin', () => {
   test.each([
     ['401 unauthorized', 'likes%2Fx', 'wrong'],
     ['403 forbidden', 'other', ofLikes],
-  ])('gets the CORS header that lets it read the error %s', async (error, segment, token) => {
-    const answer = await server.post(`/counter/incr/${segment}`, {}, { origin, ...bearing(token) });
-    expect(errorOf(answer)).toBe(error);
-    expect(answer.headers['access-control-allow-origin']).toBe(origin);
-  });
+  ])(
+    'a web page of an allowed origin gets the CORS header that lets it read the error %s',
+    async (error, segment, token) => {
+      const answer = await server.post(`/counter/incr/${segment}`, {}, { origin, ...bearing(token) });
+      expect(errorOf(answer)).toBe(error);
+      expect(answer.headers['access-control-allow-origin']).toBe(origin);
+    },
+  );
 });
 
 test('no token appears in the log, the metrics or error responses', async () => {

@@ -47,7 +47,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     ['a control character', `${TOKEN}\u001b`],
     ['more characters than fit in a request', 'x'.repeat(20_000)],
   ])('that has %s', (_, wrong) => {
-    test('is asked for again on a private server, also after a reload', async () => {
+    test('the page of a private server asks again for an invalid token, also after a reload', async () => {
       const { page } = await open();
       await enter(page, wrong);
       await expectRefusal(page);
@@ -57,7 +57,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
       expect(await addOne(page)).toBe('');
     });
 
-    test('is asked for again at the first increment on a public server if it was stored in the tab, and counts nothing', async () => {
+    test('the page of a public server asks again for an invalid stored token at the first increment, and counts nothing', async () => {
       const { server, page } = await open('--public');
       await page.evaluate(`sessionStorage.setItem('token', ${JSON.stringify(wrong)})`);
       await page.reload();

@@ -45,13 +45,16 @@ function failureOn(hostsOn: HostsOn): Promise<Diagnosed> {
 const causeOn = async (hostsOn: HostsOn) => (await failureOn(hostsOn)).cause;
 const causeOf = (node: Node) => causeOn(hosted(node));
 
-describe('a node that times out although the store has replied is told to keep reading stdin', () => {
-  test.each([100, 1000, 4000])('if it sends its client an error after %i ms', async (ms) => {
-    expect(await causeOf(waiting(ms, () => TIMED_OUT))).toMatchObject({
-      ...KEEP_READING,
-      evidence: expect.stringMatching(/^n0 sent a read message to seq-kv. seq-kv replied, but n0 waited/),
-    });
-  });
+describe('a node that times out although the store has replied', () => {
+  test.each([100, 1000, 4000])(
+    "a node that has missed the store's reply is told to keep reading stdin if it sends its client an error after %i ms",
+    async (ms) => {
+      expect(await causeOf(waiting(ms, () => TIMED_OUT))).toMatchObject({
+        ...KEEP_READING,
+        evidence: expect.stringMatching(/^n0 sent a read message to seq-kv. seq-kv replied, but n0 waited/),
+      });
+    },
+  );
 
   test.each([
     [0, 'giving up'],
@@ -59,26 +62,29 @@ describe('a node that times out although the store has replied is told to keep r
     [13, 'context deadline exceeded'],
     [11, 'no reply from seq-kv'],
     [11, "seq-kv didn't respond"],
-  ])('if it sends its client error %i with the text "%s" after 100 ms', async (code, text) => {
-    expect(await causeOf(waiting(100, () => ({ type: 'error', code, text })))).toMatchObject(KEEP_READING);
-  });
+  ])(
+    'a node that has missed the store\'s reply is told to keep reading stdin if it sends its client error %i with the text "%s" after 100 ms',
+    async (code, text) => {
+      expect(await causeOf(waiting(100, () => ({ type: 'error', code, text })))).toMatchObject(KEEP_READING);
+    },
+  );
 
-  test('if it sends its client an error that names no timeout after 500 ms', async () => {
+  test("a node that has missed the store's reply is told to keep reading stdin if it sends its client an error that names no timeout after 500 ms", async () => {
     expect(await causeOf(waiting(500, () => OWN_ERROR))).toMatchObject(KEEP_READING);
   });
 
-  test('and to check its handling of error replies, because a node that drops them behaves in the same way', async () => {
+  test('the remedy for a missed reply also says to check the handling of error replies, because a node that drops them behaves in the same way', async () => {
     expect((await causeOf(waiting(1000, () => TIMED_OUT)))?.remedy).toContain('including errors such as 20');
   });
 
-  test('if the reply that it missed was a success', async () => {
+  test("a node that has missed the store's reply is told to keep reading stdin if the reply that it missed was a success", async () => {
     const write = { type: 'write', key: 'total', value: 1 };
     expect(await causeOf(waiting(1000, () => TIMED_OUT, write))).toMatchObject(KEEP_READING);
     expect(await causeOf(waiting(100, () => OWN_ERROR, write))).toMatchObject(KEEP_READING);
   });
 
   test.each(['_queue.Empty', 'context deadline exceeded', 'RPC timed out', 'Timeout'])(
-    'if it exits with the error "%s"',
+    'a node that has missed the store\'s reply is told to keep reading stdin if it exits with the error "%s"',
     async (error) => {
       expect(await causeOf(waiting(1000, crashing(error)))).toMatchObject({
         ...KEEP_READING,
@@ -87,14 +93,14 @@ describe('a node that times out although the store has replied is told to keep r
     },
   );
 
-  test('if it only writes the timeout to stderr', async () => {
+  test("a node that has missed the store's reply is told to keep reading stdin if it only writes the timeout to stderr", async () => {
     expect(await causeOn(logging('TimeoutError'))).toMatchObject({
       id: 'never-answers',
       remedy: expect.stringContaining('Keep reading stdin while a request waits for the store'),
     });
   });
 
-  test('after a whole run in which some of its replies were also late', async () => {
+  test("a node that has missed the store's reply is told to keep reading stdin after a whole run in which some of its replies were also late", async () => {
     let delayMs = 6000;
     const node: Node = (ports) => waiting(delayMs, () => TIMED_OUT)(ports);
     const run = await wholeRun('4', node, { 'time-limit': '10' });
@@ -116,7 +122,7 @@ const retrying: Node =
     return TIMED_OUT;
   };
 
-describe('a node that has read error 20 gets the cause missing-key', () => {
+describe('a node that has read error 20', () => {
   test.each<[what: string, node: Node]>([
     ['passes on the error', waiting(0, ({ code }) => ({ type: 'error', code }))],
     ['passes on the error after a pause', waiting(1000, ({ code }) => ({ type: 'error', code }))],
@@ -141,11 +147,11 @@ describe('a node that has read error 20 gets the cause missing-key', () => {
       'exits with an error about a variable named timeout',
       waiting(0, crashing('ReferenceError: timeout is not defined')),
     ],
-  ])('if it %s', async (_, node) => {
+  ])('a node that has read error 20 gets the cause missing-key if it %s', async (_, node) => {
     expect((await causeOf(node))?.id).toBe('missing-key');
   });
 
-  test('if it writes an error to stderr that is not a timeout', async () => {
+  test('a node that has read error 20 gets the cause missing-key if it writes an error to stderr that is not a timeout', async () => {
     expect((await causeOn(logging("KeyError: 'value'")))?.id).toBe('missing-key');
   });
 });

@@ -59,7 +59,7 @@ test('a whole run does not blame the polls of a node whose output is ignored aft
   expect([Object.keys(results.anomalies ?? {}), results.diagnoses]).toEqual([['unseen'], []]);
 });
 
-describe('if a node only answers its first poll, explain names', () => {
+describe('a node that only answers its first poll', () => {
   /** Returns such a node, which calls `onSend` before it acknowledges a send. */
   const hanging =
     (onSend?: (ports: Ports) => Promise<void>): Node =>
@@ -74,18 +74,18 @@ describe('if a node only answers its first poll, explain names', () => {
   /** After a fault, a request may time out, so the problem of this plan is the unseen message. */
   const WITH_FAULT = 'partition n1, poll n0, poll n1, send k1 n0';
 
-  test('polls-time-out as the cause of an unseen message', async () => {
+  test('if a node only answers its first poll, explain names polls-time-out as the cause of an unseen message', async () => {
     expect(await foundIn('5b', WITH_FAULT, hanging())).toMatchObject({
       anomaly: 'unseen',
       cause: { id: 'polls-time-out' },
     });
   });
 
-  test('never-answers instead, if the plan has no fault', async () => {
+  test('if a node only answers its first poll, explain names never-answers if the plan has no fault', async () => {
     expect((await foundIn('5a', 'poll n0, send k1 n0', hanging())).cause?.id).toBe('never-answers');
   });
 
-  test('swap-given-up as the cause of an unseen message, if the node acknowledged the send although its compare-and-swap was rejected', async () => {
+  test('if a node only answers its first poll, explain names swap-given-up as the cause of an unseen message, if the node acknowledged the send although its compare-and-swap was rejected', async () => {
     const node = hanging(async ({ ask }) => {
       await ask('lin-kv', { type: 'write', key: 'log', value: 1 });
       await ask('lin-kv', { type: 'cas', key: 'log', from: 0, to: 2 });
@@ -93,7 +93,7 @@ describe('if a node only answers its first poll, explain names', () => {
     expect((await foundIn('5b', WITH_FAULT, node)).cause?.id).toBe('swap-given-up');
   });
 
-  test('an error on stderr instead, but also gives the advice on polls', async () => {
+  test('if a node only answers its first poll and writes an error to stderr, explain names that error, and also gives the advice on polls', async () => {
     const hostsOn: HostsOn = (clock) => {
       const hosting = hosted(hanging())(clock);
       const lastError = (): string => 'Error: the timer failed';

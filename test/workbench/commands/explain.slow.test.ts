@@ -74,7 +74,7 @@ const explain = (...args: readonly string[]) => directory.run(['explain', ...arg
 
 // On other systems, the plan runs in real time and takes 10 s.
 test.runIf(canSeeThreads)(
-  'on Linux, prints the smallest failing run of a buggy program with its cause and remedy, identically each time',
+  'on Linux, explain prints the smallest failing run of a buggy program with its cause and remedy, identically each time',
   async () => {
     const bin = 'programs/memory';
     const [first, second] = [await explain('--bin', bin), await explain('--bin', bin)];
@@ -216,7 +216,7 @@ test('the error of a node is quoted without its colours', async () => {
   expect(stdout).not.toContain('[31m');
 });
 
-test('judges every program in a folder, with output as text, as JSON and as JUnit', async () => {
+test('explain judges every program in a folder, with output as text, as JSON and as JUnit', async () => {
   const folder = join(directory.path, 'programs');
   symlinkSync('nowhere', join(folder, 'dead-link'));
   const { status, stdout } = await explain('--bin', folder, '--json', '--junit', 'result.xml');
@@ -260,7 +260,7 @@ test('simulate --bin runs an external program in virtual time, and records the s
   expect(histories[0]).toBe(histories[1]);
 });
 
-test("accepts a command with arguments followed by the course's flags, and names that command in the output", async () => {
+test("explain accepts a command with arguments followed by the course's flags, and names that command in the output", async () => {
   const course = ['-w', 'g-counter', '--node-count', '3', '--rate', '100', '--nemesis', 'partition'];
   const { status, stdout } = await explain('python3', '-u', 'programs/memory', ...course);
   expect(status).toBe(1);
@@ -279,7 +279,7 @@ test.each([
   },
 );
 
-test('refuses two programs, and refuses a folder of Go sources even if it has a script', async () => {
+test('explain refuses two programs, and refuses a folder of Go sources even if it has a script', async () => {
   expect(await explain(inMemory, right)).toMatchObject({
     status: 2,
     stderr: expect.stringContaining('takes one program'),
@@ -324,25 +324,25 @@ if body["type"] == "echo": return {"type": "echo_ok", "echo": body["echo"]}`,
     'exited at the requests send and poll, so challenge 5 is not judged unless you add --challenge 5';
   const reason = 'stderr at send: “unexpected message”';
 
-  test('passes, with one note about those exits and their reason in the output and in JUnit XML', async () => {
+  test('an echo server that exits at the requests of challenge 5 passes, with one note about those exits and their reason in the output and in JUnit XML', async () => {
     const { status, stdout } = await explain(path, '--junit', 'one-enum.xml');
     expect(status).toBe(0);
     for (const text of [stdout, readFileSync(join(directory.path, 'one-enum.xml'), 'utf8')])
       expect(text.replaceAll(/\s+/g, ' ').split(`The program ${note}. ${reason}`)).toHaveLength(2);
   });
 
-  test('gets the note on stderr with --json', async () => {
+  test("with --json, the note about a program's exits goes to stderr", async () => {
     const { status, stdout, stderr } = await explain(path, '--json');
     expect([status, parseJson(stdout)]).toMatchObject([0, [{ solved: '1' }]]);
     expect(stderr).toContain(`one-enum/echo ${note}; ${reason}.\n`);
   });
 
-  test('gets the note in its line for a folder', async () => {
+  test("for a folder, the note about a program's exits is in that program's line", async () => {
     symlinkSync(crashing, join(path, '../other'));
     expect((await explain('one-enum')).stdout).toContain(`one-enum/echo: solves 1; ${note}; ${reason}\n`);
   });
 
-  test('fails with --challenge 5', async () => {
+  test('an echo server that exits at the requests of challenge 5 fails with --challenge 5', async () => {
     const { status, stdout } = await explain(path, '--challenge', '5');
     expect([status, stdout]).toEqual([3, expect.stringContaining('unexpected message')]);
     expect(stdout).not.toContain('judged');

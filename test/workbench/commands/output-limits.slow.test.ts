@@ -38,18 +38,24 @@ describe.each([
     'past the limit of \\d+ MiB in memory',
   ],
 ])('a program that writes %s', (_, code, limit) => {
-  test.each(['maelstrom', 'strict'])('gets the verdict unknown from test with --check %s', async (check) => {
-    const { status, output } = await run([...TEST, '--check', check], code);
-    expect(output).toMatch(new RegExp(`${limit}.* could not be judged`));
-    expect(output).not.toContain('INVALID');
-    expect(status).toBe(2);
-  });
+  test.each(['maelstrom', 'strict'])(
+    'a program that exceeds a limit on its output gets the verdict unknown from test with --check %s',
+    async (check) => {
+      const { status, output } = await run([...TEST, '--check', check], code);
+      expect(output).toMatch(new RegExp(`${limit}.* could not be judged`));
+      expect(output).not.toContain('INVALID');
+      expect(status).toBe(2);
+    },
+  );
 
-  test.each([[[]], [['--challenge', '1']]])('is not judged by explain with the flags %j', async (flags) => {
-    const { status, output } = await run(['explain', ...flags], code);
-    expect(output).toMatch(new RegExp(`could not be judged: n0 .*${limit}`));
-    expect(status).toBe(255);
-  });
+  test.each([[[]], [['--challenge', '1']]])(
+    'a program that exceeds a limit on its output is not judged by explain with the flags %j',
+    async (flags) => {
+      const { status, output } = await run(['explain', ...flags], code);
+      expect(output).toMatch(new RegExp(`could not be judged: n0 .*${limit}`));
+      expect(status).toBe(255);
+    },
+  );
 });
 
 test.each([

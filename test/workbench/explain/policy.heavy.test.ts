@@ -206,7 +206,7 @@ describe('the first run of a plan', () => {
   test.each([
     ['first in lockstep', false],
     ['first in real time', true],
-  ])('is of the kind "%s" when isRealTime is %s', async (run, isRealTime) => {
+  ])('the first run of a plan is of the kind "%s" when isRealTime is %s', async (run, isRealTime) => {
     expect(factsOf(historyOf(await problemIn(forgets, { isRealTime }))).run).toBe(run);
   });
 
@@ -219,18 +219,24 @@ describe('the first run of a plan', () => {
     ['endless messages in an earlier plan', false, {}, { wasEndless: true }],
     ['nodes in real time', false, { isRealTime: true }],
     ['a load', false, { plan: planOf('load 500', '4') }],
-  ])('with %s has wasDeterministic = %s', async (_, isDeterministic, changes, history) => {
-    const first = await problemIn(forgets, { ...NO_TIMERS, ...changes });
-    expect(factsOf(historyOf(first, history)).wasDeterministic).toBe(isDeterministic);
-  });
+  ])(
+    'the first run of a plan with %s has wasDeterministic = %s',
+    async (_, isDeterministic, changes, history) => {
+      const first = await problemIn(forgets, { ...NO_TIMERS, ...changes });
+      expect(factsOf(historyOf(first, history)).wasDeterministic).toBe(isDeterministic);
+    },
+  );
 
   test.each([
     ['add n0', false],
     ['load 500', true],
-  ])('is followed by at most one rerun only if the plan is long (plan "%s": %s)', async (text, isLastRun) => {
-    const first = await problemIn(['4', text, returning(0)]);
-    expect(factsOf(historyOf(first, { reruns: ['confirm'] })).isLastRun).toBe(isLastRun);
-  });
+  ])(
+    'the first run of a plan is followed by at most one rerun only if the plan is long (plan "%s": %s)',
+    async (text, isLastRun) => {
+      const first = await problemIn(['4', text, returning(0)]);
+      expect(factsOf(historyOf(first, { reruns: ['confirm'] })).isLastRun).toBe(isLastRun);
+    },
+  );
 
   test.each<[string, boolean, Parameters<typeof problemIn>[0], Partial<PlanTrace>, boolean]>([
     ['a low read', false, forgets, {}, false],
@@ -238,7 +244,7 @@ describe('the first run of a plan', () => {
     ['a stale read', true, staleRead, {}, false],
     ['a stale read without timers', false, staleRead, NO_TIMERS, false],
   ])(
-    'that ends in %s has canRecheckInPlace = %s, which says whether asking the node again can replace a rerun',
+    'the first run of a plan that ends in %s has canRecheckInPlace = %s, which says whether asking the node again can replace a rerun',
     async (_, isEnough, run, changes, isShrinking) => {
       expect(canRecheckInPlace(await problemIn(run, changes), isShrinking)).toBe(isEnough);
     },
@@ -627,7 +633,7 @@ test.each([
   },
 );
 
-test('the counterexample comes from the rerun in real time if the nodes only send each other messages in that run', async () => {
+test('if the nodes only exchange messages when a plan is rerun in real time, explain reports the failure of that rerun', async () => {
   const timerless =
     (node: Node): HostsOn =>
     (clock) => ({ ...hosted(node)(clock), hasTimers: false });

@@ -18,7 +18,7 @@ describe.skipIf(!hasIpv6)(`a peer whose name has an IPv6 and then an IPv4 addres
       env: { CLUSTER_KEY, ...resolvingTo('::1', '127.0.0.1') },
     });
 
-  test('joins and shares its counts if it only listens on IPv4', async () => {
+  test('a peer whose name has an IPv6 and an IPv4 address joins and shares its counts if it only listens on IPv4', async () => {
     const b = await start('b', '--port', `${await freePort()}`);
     await add(b, 2);
     const a = await start('a', '--peers', `b.test:${b.port}`);
@@ -27,14 +27,14 @@ describe.skipIf(!hasIpv6)(`a peer whose name has an IPv6 and then an IPv4 addres
     expect(a.stderr).toContain(`b at b.test:${b.port} has joined`);
   });
 
-  test('joins over TLS', async () => {
+  test('a peer whose name has an IPv6 and an IPv4 address joins over TLS', async () => {
     const { args } = new Certificate('first');
     const b = await start('b', '--port', `${await freePort()}`, ...args);
     const a = await start('a', '--peers', `b.test:${b.port}`, ...args);
     await eventually(() => expect(a.stderr).toContain(`b at b.test:${b.port} has joined`));
   });
 
-  test('joins when it starts on IPv6, although another program has answered on IPv4', async () => {
+  test('a peer whose name has an IPv6 and an IPv4 address joins when it starts on IPv6, although another program has answered on IPv4', async () => {
     const port = await freePort();
     const other = createServer({ keepAliveTimeout: 0 }, (_, response) => response.writeHead(404).end());
     onTestFinished(() => other.close().closeAllConnections());

@@ -136,11 +136,11 @@ describe.skipIf(missing !== undefined)(`three servers in separate network namesp
   const everybody = (): string[][] =>
     machines.map((machine) => machines.filter((other) => other !== machine).map(({ address }) => address));
 
-  test('discover each other at their network addresses without any configured peers', async () => {
+  test('three servers in separate network namespaces discover each other at their network addresses without any configured peers', async () => {
     await eventually(async () => expect(await peers()).toEqual(everybody()));
   });
 
-  test('all show an increment that was sent to any one of them', async () => {
+  test('three servers in separate network namespaces all show an increment that was sent to any one of them', async () => {
     await a.add(1);
     await b.add(10);
     await c.add(100);
@@ -148,7 +148,7 @@ describe.skipIf(missing !== undefined)(`three servers in separate network namesp
   });
 
   test.each([1, 2])(
-    'keep counting while one is cut off and dropped from the peers, and agree when its link is back (round %i)',
+    'three servers in separate network namespaces keep counting while one is cut off and dropped from the peers, and agree when its link is back (round %i)',
     async (time) => {
       const before = await a.count();
       c.setLink('down');
@@ -164,7 +164,7 @@ describe.skipIf(missing !== undefined)(`three servers in separate network namesp
     },
   );
 
-  test('lose no increments from either side of a partition that heals before they notice it', async () => {
+  test('three servers in separate network namespaces lose no increments from either side of a partition that heals before they notice it', async () => {
     const before = await a.count();
     c.setLink('down');
     await Promise.all([a.add(1), b.add(10), c.add(100)]);

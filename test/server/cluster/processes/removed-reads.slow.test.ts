@@ -37,7 +37,7 @@ const STAYING = new Map([
 ]);
 
 test.each(routes.filter(({ method }) => method === 'GET').map(({ path }) => path))(
-  'a removed server refuses GET and HEAD %s with 503, unless that route is listed as one that stays',
+  'a removed server refuses GET and HEAD %s with 503, unless that route is listed as an exception',
   async (path) => {
     const target = path.replace('{key}', 'likes').replace(/values$/, 'values?key=likes');
     const [got, head] = [await removed.get(target), await removed.ask('HEAD', target)];

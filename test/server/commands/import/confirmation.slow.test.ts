@@ -38,7 +38,7 @@ function newPrefix() {
 
 describe('import in a script', () => {
   test.each(['', '--force'])(
-    'without --yes, and with the flags %j, shows the preview, writes nothing and exits with status 1',
+    'import in a script without --yes, and with the flags %j, shows the preview, writes nothing and exits with status 1',
     async (flags) => {
       const { inScript, tea } = newPrefix();
       const { status, stdout, stderr } = await inScript(PLAIN, flags);
@@ -48,7 +48,7 @@ describe('import in a script', () => {
     },
   );
 
-  test('needs only --yes for an ordinary breakdown, and no confirmation for a repeat that changes nothing', async () => {
+  test('import in a script needs only --yes for an ordinary breakdown, and no confirmation for a repeat that changes nothing', async () => {
     const { inScript, tea } = newPrefix();
     expect([(await inScript(BREAKDOWN, '--yes')).status, await tea()]).toEqual([0, 150]);
     expect([(await inScript(BREAKDOWN)).status, await tea()]).toEqual([0, 150]);
@@ -58,22 +58,25 @@ describe('import in a script', () => {
     ['a subtotal', SUBTOTAL, 0, 300],
     ['a total', TOTAL, 0, 100],
     ["the counts of the server's own export", 'key,value\ntea,40\n', 40, 80],
-  ])('needs --force as well as --yes for a file with %s', async (_, file, before, after) => {
-    const { inScript, addToTea, tea } = newPrefix();
-    if (before > 0) await addToTea(before);
-    for (const [flags, advice] of [
-      ['', 'add --yes --force.'],
-      ['--yes', 'add --force.'],
-    ] as const) {
-      const { status, stdout, stderr } = await inScript(file, `--source old ${flags}`);
-      expect([status, await tea(), isListedRefusal(stderr)]).toEqual([1, before, true]);
-      expect(stdout).toContain('a count may be too large:\n  warning: ');
-      expect(stderr).toContain(advice);
-    }
-    expect([(await inScript(file, '--source old --yes --force')).status, await tea()]).toEqual([0, after]);
-  });
+  ])(
+    'import in a script needs --force as well as --yes for a file with %s',
+    async (_, file, before, after) => {
+      const { inScript, addToTea, tea } = newPrefix();
+      if (before > 0) await addToTea(before);
+      for (const [flags, advice] of [
+        ['', 'add --yes --force.'],
+        ['--yes', 'add --force.'],
+      ] as const) {
+        const { status, stdout, stderr } = await inScript(file, `--source old ${flags}`);
+        expect([status, await tea(), isListedRefusal(stderr)]).toEqual([1, before, true]);
+        expect(stdout).toContain('a count may be too large:\n  warning: ');
+        expect(stderr).toContain(advice);
+      }
+      expect([(await inScript(file, '--source old --yes --force')).status, await tea()]).toEqual([0, after]);
+    },
+  );
 
-  test('with --update still needs --yes, but is not stopped by a warning', async () => {
+  test('import in a script with --update still needs --yes, but is not stopped by a warning', async () => {
     const { inScript, tea } = newPrefix();
     await inScript('tea,90\n', '--source old --yes');
     expect([(await inScript(TOTAL, '--source old --update')).status, await tea()]).toEqual([1, 90]);
@@ -94,7 +97,7 @@ describe.skipIf(!hasTerminal)(`import in a terminal${terminalSuffix}`, () => {
     ['IMPORT FILE', '\x04', 1],
     ['IMPORT - < FILE', 'yes\n', 0],
   ])(
-    '%s shows a preview with its warnings and asks, and after the answer %j exits with status %d',
+    'in a terminal, %s shows a preview with its warnings and asks, and after the answer %j exits with status %d',
     async (command, answer, status) => {
       const { inTerminal, tea } = newPrefix();
       const program = inTerminal(command, TOTAL);
@@ -112,10 +115,13 @@ describe.skipIf(!hasTerminal)(`import in a terminal${terminalSuffix}`, () => {
     ['IMPORT FILE < /dev/null', 0, PLAIN],
     ['echo y | IMPORT FILE', 0, PLAIN],
     ['IMPORT FILE | tee /dev/null', 0, PLAIN],
-  ])('%s does not ask, and leaves the counter at %d for the file %j', async (command, value, file) => {
-    const { inTerminal, tea } = newPrefix();
-    const { stdout } = await inTerminal(command, file).exit;
-    expect(stdout).not.toContain('[y/N]');
-    expect([await tea(), stdout.includes('Nothing was imported')]).toEqual([value, value === 0]);
-  });
+  ])(
+    'in a terminal, %s does not ask, and leaves the counter at %d for the file %j',
+    async (command, value, file) => {
+      const { inTerminal, tea } = newPrefix();
+      const { stdout } = await inTerminal(command, file).exit;
+      expect(stdout).not.toContain('[y/N]');
+      expect([await tea(), stdout.includes('Nothing was imported')]).toEqual([value, value === 0]);
+    },
+  );
 });

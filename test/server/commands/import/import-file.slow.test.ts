@@ -100,7 +100,7 @@ describe('if a counter has 2 increments and a lower bound', () => {
     [500, 600, 602],
     [Number.MAX_SAFE_INTEGER, 18, Number.MAX_SAFE_INTEGER],
   ])(
-    'of %d, an import of %d predicts the value %d, and stores the whole count',
+    'with 2 increments and a lower bound of %d, an import of %d predicts the value %d, and stores the whole count',
     async (bound, count, value) => {
       const server = await serverWith(bound);
       const { stdout } = await importing(server, `default,${count}\n`, '--source', 'old', '--force');
@@ -112,7 +112,7 @@ describe('if a counter has 2 increments and a lower bound', () => {
     },
   );
 
-  test('that hides the largest count of a file, the preview still lists that counter first', async () => {
+  test('if a lower bound hides the largest count of a file, the preview still lists that counter first', async () => {
     const file = JSON.stringify({ ...many(10), default: 400 });
     const { stdout } = await importing(await serverWith(500), file, '--source', 'old', '--dry-run');
     expect(stdout).toContain('11 keys\n  "default": 500 -> 500\n');
@@ -124,7 +124,7 @@ describe('if a counter has 2 increments and a lower bound', () => {
     [18, 600, 'becomes 602', 'becomes 620'],
     [600, 700, 'becomes 702', 'becomes 1302'],
   ])(
-    'of 500, and files with %d and %d are imported, the choices for the second file show their real results',
+    'with a lower bound of 500, and files with %d and %d, the choices for the second file show their real results',
     async (first, second, updated, added) => {
       for (const [choice, outcome, flags] of [
         ['the earlier counts', updated, ['old', '--update']],
@@ -222,7 +222,7 @@ describe('a refused import', () => {
   ];
 
   test.each(cases)(
-    'changes nothing, and each set of flags that it suggests gives the expected counts: $file',
+    'a refused import changes nothing, and each set of flags that it suggests gives the expected counts: $file',
     async ({ file, earlier, counted = {}, force = false, results }) => {
       for (const [index, expected] of results.entries()) {
         const server = await startServer();
@@ -409,11 +409,11 @@ async function roundTrips(start: () => Promise<ServerProcess>): Promise<unknown[
 }
 
 describe('counters with unusual and random keys', () => {
-  test('survive an import, an export as CSV or JSON, and another import, on the disk engine', async () =>
+  test('counters with unusual keys survive an import, an export as CSV or JSON, and another import, on the disk engine', async () =>
     expect(await roundTrips(startServer)).toEqual([ANY, ANY]));
 
   test.skipIf(!hasEtcd)(
-    `survive an import and an export on etcd, where a source named like a node does not affect the servers' own totals${etcdSuffix}`,
+    `counters with unusual keys survive an import and an export on etcd, where a source named like a node does not affect the servers' own totals${etcdSuffix}`,
     async () => {
       const { endpoint } = await EtcdCluster.start(1);
       let stores = 0;
@@ -435,7 +435,7 @@ describe('counters with unusual and random keys', () => {
     },
   );
 
-  test('count once in a cluster if the same file is imported into all three servers at the same time', async () => {
+  test('counters with unusual keys count once in a cluster if the same file is imported into all three servers at the same time', async () => {
     const servers = await trio();
     const file = JSON.stringify(ANY);
     const exits = await Promise.all(servers.map((server) => importing(server, file, '--force')));

@@ -82,7 +82,7 @@ describe('a second file with keys that were imported before', () => {
   };
 
   test.each([{}, { source: 'blog' }, { source: 'bolg', update: true }])(
-    'is refused with the options %j, and the message shows the results of updating and of adding, even if a count has shrunk',
+    'a second file with imported keys is refused with the options %j, and the message shows the results of updating and of adding, even if a count has shrunk',
     async (options) => {
       const refusal = await new Server(counters).import('tea,141\nfog,11\n', options);
       expect(refusal).toMatch(/"tea" becomes 143:\n {2}add --source blog --update\n/);
@@ -91,7 +91,7 @@ describe('a second file with keys that were imported before', () => {
     },
   );
 
-  test('is refused with a suggestion of --update for each source that has imported one of its keys', async () => {
+  test('a second file with imported keys is refused with a suggestion of --update for each source that has imported one of its keys', async () => {
     const refusal = await new Server(counters).import('tea,141\nfog,11\n');
     expect(refusal.match(/(?<=--source )\w+(?= --update)/g)).toEqual(['blog', 'shop']);
   });
@@ -109,7 +109,7 @@ describe('an import under a new source', () => {
     ['a part of the file', 'tea,310\n'],
     ['the file with a count of 0 added', 'tea,310\nfog,42\nmoss,0\n'],
   ])(
-    'warns that it doubles the counts, and names the earlier source, if that source already has the counts of %s',
+    'an import under a new source warns that it doubles the counts, and names the earlier source, if that source already has the counts of %s',
     async (_, file) => {
       const server = new Server(counters);
       expect(await server.import(file, { source: 'ga' })).toBe('');
@@ -119,7 +119,7 @@ describe('an import under a new source', () => {
     },
   );
 
-  test("warns about the server's own CSV export, if the counters hold only counts from several imports", async () => {
+  test("an import under a new source warns about the server's own CSV export, if the counters hold only counts from several imports", async () => {
     const server = new Server(counters);
     expect(await server.import('key,value\nfog,42\nink,7\n', { source: 'ga' })).toBe('');
     expect(server.warnings).toEqual([expect.stringContaining('its own export')]);
@@ -129,12 +129,12 @@ describe('an import under a new source', () => {
     ['one count differs', 'tea,310\nfog,50\n'],
     ['one key is new', 'tea,310\nfog,42\nmoss,1\n'],
     ['the counts match those of two different sources', 'tea,310\nink,7\n'],
-  ])('does not warn if %s', async (_, file) => {
+  ])('an import under a new source does not warn if %s', async (_, file) => {
     const server = new Server(counters);
     expect([await server.import(file, { source: 'ga' }), server.warnings]).toEqual(['', []]);
   });
 
-  test('does not warn again when it is repeated, because the repeat adds nothing', async () => {
+  test('an import under a new source does not warn again when it is repeated, because the repeat adds nothing', async () => {
     const server = new Server(counters);
     for (let times = 0; times < 2; times++) await server.import('tea,310\nfog,42\n', { source: 'ga' });
     expect(server.warnings).toEqual([]);
@@ -164,14 +164,17 @@ describe('importing a JSON export with --source', () => {
       '{"counters": [{"key": "ink", "value": 4, "nodes": {"node-1~k3f9qz": 4}}]}',
       'node-1~k3f9qz',
     ],
-  ])('is refused, unless it is forced, if the export has %s', async (_, file, name) => {
-    const server = new Server(counters);
-    const options = { source: 'new', countColumn: file.includes('value') ? 'value' : undefined };
-    const refusal = await server.import(file, options);
-    expect([refusal, isListedRefusal(refusal)]).toEqual([expect.stringContaining(`named "${name}"`), true]);
-    expect(await server.import(file, { ...options, force: true })).toBe('');
-    expect(await server.import(file, options)).toBe('');
-  });
+  ])(
+    'importing a JSON export with --source is refused, unless it is forced, if the export has %s',
+    async (_, file, name) => {
+      const server = new Server(counters);
+      const options = { source: 'new', countColumn: file.includes('value') ? 'value' : undefined };
+      const refusal = await server.import(file, options);
+      expect([refusal, isListedRefusal(refusal)]).toEqual([expect.stringContaining(`named "${name}"`), true]);
+      expect(await server.import(file, { ...options, force: true })).toBe('');
+      expect(await server.import(file, options)).toBe('');
+    },
+  );
 
   test.each<[string, string, ReadOptions?]>([
     ['a total of a plain node id such as node-1, which this server has too', '{"tea": {"node-1": 5}}'],
@@ -190,7 +193,7 @@ describe('importing a JSON export with --source', () => {
       '{"ink": {"node-1": 3, "node-1~k3f9qz": 4}}',
       { countColumn: 'node-1' },
     ],
-  ])('succeeds if the export has %s', async (_, file, options) => {
+  ])('importing a JSON export with --source succeeds if the export has %s', async (_, file, options) => {
     expect(await new Server(counters).import(file, { source: 'new', ...options })).toBe('');
   });
 });

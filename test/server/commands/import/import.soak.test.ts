@@ -110,7 +110,7 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
   const countersOn = async (server: ServerProcess): Promise<number> =>
     numberFrom(objectFrom(jsonOf(await server.get('/health')))['counters']);
 
-  test('adds its counts to those of a running server, adds nothing when it is repeated, and adds only the new counts after the directory was used again', async () => {
+  test('importing a data directory into etcd adds its counts to those of a running server, adds nothing when it is repeated, and adds only the new counts after the directory was used again', async () => {
     const front = await onEtcd();
     await addTo(['a', 'z'], 100)(front);
     const directory = await directoryOf(async (server) => {
@@ -136,7 +136,7 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
     expect(await countersOn(front)).toBe(7);
   });
 
-  test('adds up several directories that have the same node id, and a running server with that node id keeps counting', async () => {
+  test('importing a data directory into etcd adds up several directories that have the same node id, and a running server with that node id keeps counting', async () => {
     const front = await onEtcd();
     await front.increment('likes', 1);
     const directories = [
@@ -151,7 +151,7 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
     expect(await front.increment('likes', 1)).toBe(1112);
   });
 
-  test('adds up what a directory and a copy of it have each counted after copying, and counts their common part once', async () => {
+  test('importing a data directory into etcd adds up what a directory and a copy of it have each counted after copying, and counts their common part once', async () => {
     storeAt(etcd.endpoint);
     const original = await directoryOf(addTo(['x'], 1));
     await importFrom(original);
@@ -188,7 +188,7 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
   };
 
   test.each(Object.keys(BETWEEN))(
-    'counts nothing twice if the directory %s since its first import',
+    'importing a data directory into etcd counts nothing twice if the directory %s since its first import',
     async (what) => {
       storeAt(etcd.endpoint);
       const directory = await directoryOf(addTo(['x', 'y'], 100));
@@ -201,7 +201,7 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
   );
 
   test.each([true, false])(
-    'counts nothing twice if etcd has only the totals of the first import (the directory had no peers then: %s)',
+    'importing a data directory into etcd counts nothing twice if etcd has only the totals of the first import (the directory had no peers then: %s)',
     async (wasAlone) => {
       storeAt(etcd.endpoint);
       const directory = await directoryOf(addTo(['x', 'y'], 100));
@@ -220,7 +220,7 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
     },
   );
 
-  test('makes the servers on etcd switch to a new replica id if the directory has a larger total under their current one', async () => {
+  test('importing a data directory into etcd makes the servers on etcd switch to a new replica id if the directory has a larger total under their current one', async () => {
     const front = await onEtcd();
     await front.increment('likes', 3);
     const [own = ''] = (await front.read('likes')).nodes.keys();
@@ -237,7 +237,7 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
   };
   const ALL = Object.fromEntries(MANY.map((key) => [key, 7]));
 
-  test('counts everything once if the import is killed before or after each of its transactions, and then repeated', async () => {
+  test('importing a data directory into etcd counts everything once if the import is killed before or after each of its transactions, and then repeated', async () => {
     const directory = await directoryOf(addMany);
     for (let transaction = 2; transaction <= 8; transaction++) {
       storeAt(etcd.endpoint);
@@ -256,7 +256,7 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
     expect(await countersOn(await onEtcd())).toBe(MANY.length);
   });
 
-  test('counts everything once although transactions and responses are lost, and a server increments the same counters meanwhile', async () => {
+  test('importing a data directory into etcd counts everything once although transactions and responses are lost, and a server increments the same counters meanwhile', async () => {
     const directory = await directoryOf(addMany);
     const front = await onEtcd();
     let transactions = 0;
@@ -278,7 +278,7 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
     expect(await countersOn(front)).toBe(MANY.length);
   });
 
-  test('exits with status 1 and a one-line error if a value would exceed 2^53 - 1', async () => {
+  test('importing a data directory into etcd exits with status 1 and a one-line error if a value would exceed 2^53 - 1', async () => {
     const front = await onEtcd();
     await front.increment('huge', Number.MAX_SAFE_INTEGER - 1);
     const directory = await directoryOf(addTo(['huge'], 2));
@@ -289,7 +289,7 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
     ]);
   });
 
-  test('refuses a corrupt directory, and changes neither the directory nor etcd', async () => {
+  test('importing a data directory into etcd refuses a corrupt directory, and changes neither the directory nor etcd', async () => {
     storeAt(etcd.endpoint);
     const directory = await directoryOf(addTo(['x'], 1));
     const log = readdirSync(directory).find((name) => name.endsWith('.log')) ?? '';
@@ -303,10 +303,10 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
   });
 });
 
-describe('import refuses', () => {
+describe('a refused import of a data directory', () => {
   const STORE = ['--store', 'etcd://127.0.0.1:1/x'];
 
-  test('a data directory that a running server is using', async () => {
+  test('import refuses a data directory that a running server is using', async () => {
     const server = await onDisk();
     const { status, stderr } = await run(SERVER, ['import', '--from', server.dataDir, ...STORE]);
     expect([status, stderr]).toEqual([
@@ -315,7 +315,7 @@ describe('import refuses', () => {
     ]);
   });
 
-  test('a directory that has no data files, and creates none there', async () => {
+  test('import refuses a directory that has no data files, and creates none there', async () => {
     const empty = temporaryDirectory();
     const { status, stderr } = await run(SERVER, ['import', '--from', empty, ...STORE]);
     expect([status, stderr]).toEqual([
@@ -331,7 +331,7 @@ describe('import refuses', () => {
     [['--from', 'src', '--store', 'disk'], 'import takes --store etcd://'],
     [['--from', 'none', ...STORE], '--from none cannot be read'],
     [['--from', 'src', ...STORE, 'more'], "Unexpected argument 'more'"],
-  ])('the invalid arguments %j, with status 2 and a one-line error', async (args, why) => {
+  ])('import refuses the invalid arguments %j, with status 2 and a one-line error', async (args, why) => {
     const { status, stderr } = await run(SERVER, ['import', ...args]);
     expect([status, stderr]).toEqual([2, expect.stringContaining(`g-counter-server: ${why}`)]);
     expect(stderr.trim().split('\n')).toHaveLength(1);

@@ -101,7 +101,7 @@ describe('the server can produce every response that the OpenAPI document lists'
     expect(await responseIn(situation(), exampleOf(operation), isOfCluster)).toBe(name);
   });
 
-  test('GET /counters/watch 200', async () => {
+  test('the server can produce the response 200 of GET /counters/watch', async () => {
     const { server, port } = await openHttpServer();
     const { store } = accepting();
     if (store !== undefined) server.serve({ store: await store, cluster: undefined, state: 'serving' });

@@ -57,7 +57,7 @@ const change = fc.record({
 });
 
 describe('a backup', () => {
-  test('restores the state from the moment when it began, whatever changes while it is being read', async () => {
+  test('a backup restores the state from the moment when it began, whatever changes while it is being read', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.array(change, { maxLength: 8 }), { minLength: 3, maxLength: 6 }),
@@ -96,7 +96,7 @@ describe('a backup', () => {
     );
   });
 
-  test('is restored under a new replica id, so that merging adds up the later increments of the copy and the original', async () => {
+  test('a backup is restored under a new replica id, so that merging adds up the later increments of the copy and the original', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     await sim.run(sim.add('likes', 5));
     const copy = await restored(await whole(sim));
@@ -108,7 +108,7 @@ describe('a backup', () => {
     expect(sim.value('likes')).toBe(8);
   });
 
-  test('has the idempotency records from before it began, but not those of later increments', async () => {
+  test('a backup has the idempotency records from before it began, but not those of later increments', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles());
     expect(await sim.run(sim.add('likes', 5, 'before'))).toBe(5);
     const copying = sim.store.backup();
@@ -128,7 +128,7 @@ describe('a backup', () => {
     expect(await copy.run(copy.add('likes', 7, 'after'))).toBe(12);
   });
 
-  test('that is abandoned after its first piece ends, and does not disturb later increments or backups', async () => {
+  test('a backup that is abandoned after its first piece does not keep running, and does not disturb later increments or backups', async () => {
     const sim = await filled();
     const copying = sim.store.backup();
     await sim.run(copying.next());
@@ -138,7 +138,7 @@ describe('a backup', () => {
     expect(stateOf(await restored(await whole(sim)))).toEqual(stateOf(sim));
   });
 
-  test('of an empty store restores an empty store with the same node id', async () => {
+  test('a backup of an empty store restores an empty store with the same node id', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles(), { nodeId: 'only' });
     const copy = await restored(await whole(sim));
     expect([copy.store.nodeId, stateOf(copy)]).toEqual(['only', {}]);
@@ -152,17 +152,17 @@ describe('restoring a backup', async () => {
   const backup = await whole(sim);
   const attempt = (bytes: Buffer): Promise<unknown> => restoreBackup(inPieces(bytes), new MemoryFiles());
 
-  test('accepts an undamaged backup, and returns its node id and number of counters', async () => {
+  test('restore accepts an undamaged backup, and returns its node id and number of counters', async () => {
     await expect(attempt(backup)).resolves.toEqual({ nodeId: 'node-1', counters: 1 });
   });
 
-  test('refuses a backup that is truncated at any byte', async () => {
+  test('restore refuses a backup that is truncated at any byte', async () => {
     for (let length = 0; length < backup.length; length++) {
       await expect(attempt(backup.subarray(0, length))).rejects.toThrow(RestoreError);
     }
   });
 
-  test('refuses a backup in which any one bit is flipped', async () => {
+  test('restore refuses a backup in which any one bit is flipped', async () => {
     for (let bit = 0; bit < backup.length * 8; bit++) {
       const changed = Buffer.from(backup);
       const at = Math.floor(bit / 8);
@@ -183,11 +183,11 @@ describe('restoring a backup', async () => {
     ],
     ['empty input', Buffer.alloc(0)],
     ['a JSON file of totals', Buffer.from('{"likes":{"node-1":5}}\n')],
-  ])('refuses %s', async (_name, bytes) => {
+  ])('restore refuses %s', async (_name, bytes) => {
     await expect(attempt(bytes)).rejects.toThrow(RestoreError);
   });
 
-  test('refuses a segment of the write-ahead log as not being a backup', async () => {
+  test('restore refuses a segment of the write-ahead log as not being a backup', async () => {
     const segment = sim.files.bytes('counters-000001.log');
     await expect(attempt(segment)).rejects.toThrow('this is not a backup');
   });
@@ -220,7 +220,7 @@ describe('restoring a backup', async () => {
     await expect(restoreBackup(input(), new MemoryFiles())).rejects.toThrow(message);
   });
 
-  test('refuses a backup in a newer format, and says to use a newer version', async () => {
+  test('restore refuses a backup in a newer format, and says to use a newer version', async () => {
     const head = encodeFrame('{"segment":{"format":3,"number":1,"file":"a backup","snapshots":[]}}');
     await expect(attempt(head)).rejects.toThrow(
       new RestoreError(
@@ -251,7 +251,7 @@ describe('restoring a file that was saved by another tool', async () => {
     ['big-endian UTF-16 encoding', inUtf16(text).swap16()],
     ['gzip compression', gzipSync(backup)],
     ['UTF-16 encoding and gzip compression', gzipSync(inUtf16(`${crlf}\r\n`))],
-  ])('restores all counters from a backup with %s', async (_, bytes) => {
+  ])('all counters are restored from a backup with %s', async (_, bytes) => {
     for (const length of [3, 7, 1000]) {
       const files = new MemoryFiles();
       await restoreBackup(inPieces(bytes, length), files);
@@ -270,7 +270,7 @@ describe('restoring a file that was saved by another tool', async () => {
     ['a JSON export', '{\n  "/": {"node-1": 5}\n}\n', 'g-counter-server import'],
     ['an empty file', '', 'empty'],
     ['a truncated gzip file', gzipSync(backup).subarray(0, 60), 'cannot be decompressed'],
-  ])('refuses %s with a message that says what is wrong', async (_, content, message) => {
+  ])('restore refuses %s with a message that says what is wrong', async (_, content, message) => {
     const restoring = restoreBackup(inPieces(Buffer.from(content)), new MemoryFiles());
     await expect(restoring).rejects.toThrow(RestoreError);
     await expect(restoring).rejects.toThrow(message);
@@ -279,7 +279,7 @@ describe('restoring a file that was saved by another tool', async () => {
   test.each([
     ['plain', backup],
     ['gzipped', gzipSync(backup)],
-  ])('reports a read error in the middle of a %s backup as such', async (_, bytes) => {
+  ])('restore reports a read error in the middle of a %s backup as such', async (_, bytes) => {
     async function* failing(): AsyncGenerator<Buffer> {
       yield bytes.subarray(0, 60);
       throw Object.assign(new Error('EIO: i/o error, read'), { code: 'EIO', syscall: 'read' });

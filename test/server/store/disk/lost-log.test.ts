@@ -29,7 +29,7 @@ const accidents: Record<string, (files: MemoryFiles) => void> = {
 };
 
 describe.each(Object.entries(accidents))('if the open log is %s', (_, damage) => {
-  test('the store acknowledges no further increment or merge, and its health says that the log is missing', async () => {
+  test('if the open log is lost, the store acknowledges no further increment or merge, and its health says that the log is missing', async () => {
     const { sim, files } = await begin();
     damage(files);
     expect(await sim.run(sim.add('n'))).toBe('unknown_outcome');
@@ -45,7 +45,7 @@ describe.each(Object.entries(accidents))('if the open log is %s', (_, damage) =>
     expect(sim.explanations).toHaveLength(1);
   });
 
-  test('the store saves its counts in a rescued file at once, so that a kill does not lose them', async () => {
+  test('if the open log is lost, the store saves its counts in a rescued file at once, so that a kill does not lose them', async () => {
     const { sim, files } = await begin();
     damage(files);
     await sim.run(sim.add('n'));
@@ -54,7 +54,7 @@ describe.each(Object.entries(accidents))('if the open log is %s', (_, damage) =>
   });
 
   test.each([0, 10_000])(
-    'a clean stop after %i ms saves the counts, and the retry of the refused increment then counts once',
+    'if the open log is lost, a clean stop after %i ms saves the counts, and the retry of the refused increment then counts once',
     async (waitMs) => {
       const { sim, files } = await begin();
       damage(files);

@@ -75,7 +75,7 @@ function begin() {
 
 describe('an entry without a response', () => {
   test.each([0, 1, 2])(
-    'is recognized in the log after a snapshot that ends %i entries before it',
+    'an entry without a response is recognized in the log after a snapshot that ends %i entries before it',
     async (gap) => {
       const { appender, follow, load, inDoubt } = begin();
       const before = [foreign(), foreign(), foreign()];
@@ -89,7 +89,7 @@ describe('an entry without a response', () => {
   );
 
   test.each([0, 255, 256, 300])(
-    'is not sent again if a snapshot contains it, and %i later writers',
+    'an entry without a response is not sent again if a snapshot contains it, and %i later writers',
     async (writers) => {
       const { appender, load, inDoubt } = begin();
       const { outcomes, entry } = inDoubt(LIKE, LIKE, LIKE);
@@ -99,7 +99,7 @@ describe('an entry without a response', () => {
     },
   );
 
-  test('is sent to a new key if a snapshot shows that another entry has taken its key', async () => {
+  test('an entry without a response is sent to a new key if a snapshot shows that another entry has taken its key', async () => {
     const { attempt, follow, load, inDoubt } = begin();
     const earlier = inDoubt(LIKE).entry;
     follow(earlier);
@@ -110,7 +110,7 @@ describe('an entry without a response', () => {
     expect([again.number, await outcomes]).toMatchObject([2, [{ values: [2] }]]);
   });
 
-  test('is sent to the end of its lane if a restore has made the lane shorter', () => {
+  test('an entry without a response is sent to the end of its lane if a restore has made the lane shorter', () => {
     const { appender, attempt, follow, load, inDoubt } = begin();
     follow(foreign(), foreign());
     inDoubt(LIKE);
@@ -119,7 +119,7 @@ describe('an entry without a response', () => {
     expect(attempt()).toMatchObject({ lane: 0, number: 1 });
   });
 
-  test('is not sent again once its idempotency key is too old', async () => {
+  test('an entry without a response is not sent again once its idempotency key is too old', async () => {
     const { appender, follow, inDoubt, pass } = begin();
     follow(foreign('other', 0, { type: 'limits', limits: limitsFrom({ windowMs: 20_000 }) }));
     const { outcomes } = inDoubt(KEYED);
@@ -215,7 +215,7 @@ describe.each([
       return { ...server, outcomes, entry, retry: server.attempt() };
     }
 
-    test('a timeout gives unknown_outcome to that write too, because the first attempt can still count', async () => {
+    test('a timeout gives unknown_outcome even to a write that is left out of a retry, because the first attempt can still count', async () => {
       const { outcomes, pass } = await withRetry();
       await pass(5000);
       expect(await outcomes).toEqual(['unknown_outcome', 'unknown_outcome', 'unknown_outcome']);
@@ -227,7 +227,7 @@ describe.each([
       expect(await outcomes).toMatchObject([{ values: [1] }, { values: [2] }, { values: [3] }]);
     });
 
-    test('that write gets unavailable, and the others get their own results, if the retry reaches the log', async () => {
+    test('a write that is left out of a retry gets unavailable, and the others get their own results, if the retry reaches the log', async () => {
       const { appender, follow, outcomes, retry } = await withRetry();
       follow(retry);
       expect(appender.nextAttempt()).toBeUndefined();

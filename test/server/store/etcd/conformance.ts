@@ -48,14 +48,14 @@ export function etcdConformance(
         ['of an existing key with revision 0', false, ({ key }) => ({ key, modRevision: 0 })],
         ['of a missing key with revision 0', true, ({ key }) => ({ key: `${key}~`, modRevision: 0 })],
       ];
-      test.each(cases)('%s evaluates to %s', async (_, holds, compareOf) => {
+      test.each(cases)('a comparison %s evaluates to %s', async (_, holds, compareOf) => {
         const client = begin();
         await client.put('a', '1');
         const compare = [compareOf(await client.pair('a'))];
         expect((await client.raw({ compare, success: [], failure: [] })).succeeded).toBe(holds);
       });
 
-      test('that fails selects the failure branch, and the success branch only runs if all comparisons hold', async () => {
+      test('a comparison that fails selects the failure branch, and the success branch only runs if all comparisons hold', async () => {
         const client = begin();
         await client.put('a', '1');
         const [right, wrong] = [
@@ -75,7 +75,7 @@ export function etcdConformance(
     });
 
     describe('a put', () => {
-      test("raises the revision by one and sets the key's modRevision, whether the key is new, existing or deleted", async () => {
+      test("a put raises the revision by one and sets the key's modRevision, whether the key is new, existing or deleted", async () => {
         const client = begin();
         const created = await client.put('a', '1');
         const { revision: other } = await client.put('b', '');
@@ -95,7 +95,7 @@ export function etcdConformance(
         });
       });
 
-      test('of an unchanged value raises the revision, but deleting a missing key and an empty transaction do not', async () => {
+      test('a put of an unchanged value raises the revision, but deleting a missing key and an empty transaction do not', async () => {
         const client = begin();
         const { revision } = await client.put('a', '1');
         expect((await client.put('a', '1')).revision).toBe(revision + 1);
@@ -103,7 +103,7 @@ export function etcdConformance(
         expect((await client.do()).revision).toBe(revision + 1);
       });
 
-      test('stores any text unchanged, including empty text, NUL, non-ASCII characters and 100 kB', async () => {
+      test('a put stores any text unchanged, including empty text, NUL, non-ASCII characters and 100 kB', async () => {
         const client = begin();
         for (const text of ['', '\0', 'käse €', '\ud83e\uddee \uffff', '{"a":1}', 'x'.repeat(100_000)]) {
           await client.put('a', text);
@@ -131,7 +131,7 @@ export function etcdConformance(
         '\uffff',
       ];
 
-      test('returns keys sorted by UTF-16 code units, including the start of the range and excluding its end', async () => {
+      test('a range read returns keys sorted by UTF-16 code units, including the start of the range and excluding its end', async () => {
         const client = begin();
         for (const key of KEYS.toReversed()) await client.put(key, '');
         const inOrder = KEYS.map((key) => client.key(key)).toSorted();
@@ -153,7 +153,7 @@ export function etcdConformance(
         }
       });
 
-      test('without an end returns only the exact key', async () => {
+      test('a range read without an end returns only the exact key', async () => {
         const client = begin();
         await client.put('a', '1');
         await client.put('aa', '2');
@@ -161,7 +161,7 @@ export function etcdConformance(
         expect(await client.texts({ range: client.key('b') })).toEqual([]);
       });
 
-      test('with a limit returns at most that many keys, and reports whether there are more', async () => {
+      test('a range read with a limit returns at most that many keys, and reports whether there are more', async () => {
         const client = begin();
         for (const key of ['a', 'b', 'c']) await client.put(key, '');
         const limited = async (limit: number): Promise<[number, boolean]> => {
@@ -173,7 +173,7 @@ export function etcdConformance(
         expect(await limited(0)).toEqual([3, false]);
       });
 
-      test('at an earlier revision returns the keys as they were then, and fails if that revision is compacted or in the future', async () => {
+      test('a range read at an earlier revision returns the keys as they were then, and fails if that revision is compacted or in the future', async () => {
         const client = begin();
         const { revision: first } = await client.put('a', '1');
         const { revision: second } = await client.do(
@@ -198,7 +198,7 @@ export function etcdConformance(
     });
 
     describe('a transaction', () => {
-      test('creates a single revision, and its reads see its own earlier writes', async () => {
+      test('a transaction creates a single revision, and its reads see its own earlier writes', async () => {
         const client = begin();
         const { revision: before } = await client.put('a', '1');
         const { revision, results } = await client.do(
@@ -213,7 +213,7 @@ export function etcdConformance(
         expect(results[2]?.found[0]?.modRevision).toBe(revision);
       });
 
-      test('is invalid if it puts a key twice or both puts and deletes it, but may delete a key twice', async () => {
+      test('a transaction is invalid if it puts a key twice or both puts and deletes it, but may delete a key twice', async () => {
         const client = begin();
         const put: Operation = { put: client.key('a'), value: '1' };
         const deletion = deletionOf(client.key('a'));
@@ -230,7 +230,7 @@ export function etcdConformance(
         expect((await client.pair('a')).modRevision).toBe(revision);
       });
 
-      test('deletes a range of keys in one revision, and can read keys without their values', async () => {
+      test('a transaction deletes a range of keys in one revision, and can read keys without their values', async () => {
         const client = begin();
         const { revision } = await client.do(
           ...['a', 'b', 'c'].map((key) => ({ put: client.key(key), value: '1' })),
@@ -243,7 +243,7 @@ export function etcdConformance(
         ]);
       });
 
-      test('may have at most 128 comparisons, and 128 operations in each branch', async () => {
+      test('a transaction may have at most 128 comparisons, and 128 operations in each branch', async () => {
         const client = begin();
         const ranges = (count: number): Range[] =>
           Array.from({ length: count }, () => ({ range: client.key('a') }));
@@ -256,7 +256,7 @@ export function etcdConformance(
         }
       });
 
-      test('is invalid if it writes more than 1.5 MiB or has an empty key', async () => {
+      test('a transaction is invalid if it writes more than 1.5 MiB or has an empty key', async () => {
         const client = begin();
         await client.put('a', 'x'.repeat(1_500_000));
         expect(await codeOf(client.put('a', 'x'.repeat(1_600_000)))).toBe('invalid');
@@ -269,7 +269,7 @@ export function etcdConformance(
         expect(await codeOf(client.holds({ key: '', isAbsent: true }))).toBe('invalid');
       });
 
-      test('that is rejected for one operation applies none of its operations', async () => {
+      test('a transaction that is rejected for one operation applies none of its operations', async () => {
         const client = begin();
         const { revision } = await client.put('a', '1');
         const put = { put: client.key('b'), value: '1' };
@@ -284,7 +284,7 @@ export function etcdConformance(
     });
 
     describe('a lease', () => {
-      test('deletes all its keys in one revision when it is revoked', async () => {
+      test('a lease deletes all its keys in one revision when it is revoked', async () => {
         const client = begin();
         const { id } = await client.grantLease(60);
         const { revision } = await client.do(
@@ -300,7 +300,7 @@ export function etcdConformance(
         expect(await client.texts({ range: client.key(''), rangeEnd: client.end })).toEqual(['c=1']);
       });
 
-      test('does not delete keys that have since been put again without it, moved to another lease, or deleted and recreated', async () => {
+      test('a lease does not delete keys that have since been put again without it, moved to another lease, or deleted and recreated', async () => {
         const client = begin();
         const [{ id }, { id: other }] = [await client.grantLease(60), await client.grantLease(60)];
         for (const key of ['a', 'b', 'c']) await client.do({ put: client.key(key), value: '1', lease: id });
@@ -314,7 +314,7 @@ export function etcdConformance(
         expect(await client.texts({ range: client.key(''), rangeEnd: client.end })).toEqual(['a=2', 'c=2']);
       });
 
-      test('lasts at least two seconds, is renewed for its original duration, and cannot be granted for too long', async () => {
+      test('a lease lasts at least two seconds, is renewed for its original duration, and cannot be granted for too long', async () => {
         const client = begin();
         const { id, ttlSeconds } = await client.grantLease(1);
         expect(ttlSeconds).toBe(2);
@@ -325,7 +325,7 @@ export function etcdConformance(
         expect(await codeOf(client.grantLease(9_000_000_001))).toBe('invalid');
       });
 
-      test('that was revoked cannot be revoked again, renewed or attached to a key', async () => {
+      test('a lease that was revoked cannot be revoked again, renewed or attached to a key', async () => {
         const client = begin();
         const { id } = await client.grantLease(60);
         await client.revokeLease(id);

@@ -122,7 +122,7 @@ test('during an etcd outage, refused increments leave the queue and never count,
 });
 
 describe('a server without a slot', () => {
-  test('serves reads and retries while etcd is full, and accepts increments once there is space', async () => {
+  test('a server without a slot serves reads and retries while etcd is full, and accepts increments once there is space', async () => {
     const site = new EtcdSite();
     await (await site.open()).client.add('likes', 1, 'key');
     site.model.isOutOfSpace = true;
@@ -138,7 +138,7 @@ describe('a server without a slot', () => {
     expect([await client.add('likes'), await client.add('other')]).toEqual([2, 'too_many_counters']);
   });
 
-  test('serves reads but refuses increments while another server holds its node id, and counts once that server stops', async () => {
+  test('a server without a slot serves reads but refuses increments while another server holds its node id, and counts once that server stops', async () => {
     const site = new EtcdSite();
     const holder = await site.open({ nodeId: 'web' });
     await holder.client.add('likes');
@@ -155,15 +155,18 @@ describe('a merge with very many totals', () => {
   const totals = (count: number, name = 'x'): Map<string, number> =>
     new Map(Array.from({ length: count }, (_, n) => [`${n}`.padEnd(250, name), 1]));
 
-  test.each([1000, 4000])('writes nothing to etcd if it exceeds the limit of %d totals', async (maxNodes) => {
-    const site = new EtcdSite();
-    const { client } = await site.open({ limits: { ...LIMITS, maxNodes } });
-    const { revision } = site.model;
-    expect(await client.mergeParts('likes', totals(maxNodes + 1))).toBe('too_many_nodes');
-    expect(site.model.revision).toBe(revision);
-  });
+  test.each([1000, 4000])(
+    'a merge with very many totals writes nothing to etcd if it exceeds the limit of %d totals',
+    async (maxNodes) => {
+      const site = new EtcdSite();
+      const { client } = await site.open({ limits: { ...LIMITS, maxNodes } });
+      const { revision } = site.model;
+      expect(await client.mergeParts('likes', totals(maxNodes + 1))).toBe('too_many_nodes');
+      expect(site.model.revision).toBe(revision);
+    },
+  );
 
-  test('is refused entirely if a concurrent merge has used up the room for totals', async () => {
+  test('a merge with very many totals is refused entirely if a concurrent merge has used up the room for totals', async () => {
     const site = new EtcdSite();
     const { client } = await site.open({ limits: { ...LIMITS, maxNodes: 1000 } });
     const both = ['x', 'y'].map((name) => client.mergeParts('likes', totals(900, name)));
@@ -171,12 +174,12 @@ describe('a merge with very many totals', () => {
     expect(await client.value('likes')).toBe(900);
   });
 
-  test('stores all of them if it needs several log entries', async () => {
+  test('a merge with very many totals stores all of them if it needs several log entries', async () => {
     const { client } = await new EtcdSite().open({ limits: { ...LIMITS, maxNodes: 4000 } });
     expect((await client.mergeParts('likes', totals(4000, '~')))[0]).toBe(4000);
   });
 
-  test('fails with unknown_outcome if it needs several log entries and etcd fills up between them', async () => {
+  test('a merge with very many totals fails with unknown_outcome if it needs several log entries and etcd fills up between them', async () => {
     const site = new EtcdSite();
     const server = await site.open({ limits: { ...LIMITS, maxNodes: 4000 } });
     let entries = 0;

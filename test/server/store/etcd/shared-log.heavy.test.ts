@@ -27,7 +27,7 @@ async function count({ client }: SiteServer, times: number): Promise<void> {
 }
 
 describe('snapshots', () => {
-  test('keep the log short, and give a new server all counters and idempotency records', async () => {
+  test('snapshots keep the log short, and give a new server all counters and idempotency records', async () => {
     const site = new EtcdSite();
     const first = await site.open({ minLogBytes: 10_000 });
     await first.client.add('likes', 5, 'key');
@@ -38,7 +38,7 @@ describe('snapshots', () => {
     expect([await client.add('likes', 5, 'key'), await client.add('other')]).toEqual([5, 201]);
   });
 
-  test('that have more pieces than a server reads at once are loaded in full', async () => {
+  test('snapshots that have more pieces than a server reads at once are loaded in full', async () => {
     const site = new EtcdSite();
     const { client } = await site.open(SNAPSHOTS);
     await site.pass(100);
@@ -48,7 +48,7 @@ describe('snapshots', () => {
     expect(await (await site.open()).client.keys('', undefined, 5000)).toHaveLength(3000);
   });
 
-  test('that a lagging server has to load invalidate the positions of its watchers, but do not fail its pending increment', async () => {
+  test('snapshots that a lagging server has to load invalidate the positions of its watchers, but do not fail its pending increment', async () => {
     const site = new EtcdSite();
     const [busy, late] = [await site.open(SNAPSHOTS), await site.open()];
     const position = await late.client.position();
@@ -60,7 +60,7 @@ describe('snapshots', () => {
     expect([await late.client.value('other'), await late.client.changes(position)]).toEqual([20, undefined]);
   });
 
-  test('that absorb an entry whose response was lost give unknown_outcome only to the increments without an idempotency key', async () => {
+  test('snapshots that absorb an entry whose response was lost give unknown_outcome only to the increments without an idempotency key', async () => {
     const site = new EtcdSite();
     const [busy, late] = [await site.open(SNAPSHOTS), await site.open()];
     late.fate = (txn) => {
@@ -87,7 +87,7 @@ describe('snapshots', () => {
   test.each([
     ['has been altered', '["counters",[]]', 'its checksum is wrong'],
     ['is missing', undefined, 'a piece is missing'],
-  ])('prevent a server from starting if one of their pieces %s', async (_, value, why) => {
+  ])('snapshots prevent a server from starting if one of their pieces %s', async (_, value, why) => {
     const site = new EtcdSite();
     await count(await site.open(SNAPSHOTS), 1);
     await site.pass(100);
@@ -212,7 +212,7 @@ describe('a log entry', () => {
     '[1,"w",1,"",0,1,0,[5]]',
     '[1,"w",1,"",0,1,0,[{"type":"reset"}]]',
   ])(
-    'that cannot be decoded stops running and starting servers until an operator marks it as skipped: %j',
+    'a log entry that cannot be decoded stops running and starting servers until an operator marks it as skipped: %j',
     async (value) => {
       const site = new EtcdSite();
       const { client, said } = await site.open();
@@ -226,7 +226,7 @@ describe('a log entry', () => {
     },
   );
 
-  test('in a newer format prevents a server from starting, even if it is marked as skipped', async () => {
+  test('a log entry in a newer format prevents a server from starting, even if it is marked as skipped', async () => {
     const site = new EtcdSite();
     await site.open();
     site.put({ [`log/${SECOND}`]: '[2]', [`skip/${SECOND}`]: 'yes' });
@@ -235,14 +235,14 @@ describe('a log entry', () => {
     );
   });
 
-  test('that is missing from the middle of the log prevents a server from starting', async () => {
+  test('a log entry that is missing from the middle of the log prevents a server from starting', async () => {
     const site = new EtcdSite();
     await count(await site.open(), 3);
     site.put({ [`log/${SECOND}`]: undefined });
     await expect(site.open()).rejects.toThrow(`log/${SECOND} in etcd cannot be read: it is missing`);
   });
 
-  test('whose checksum shows that its writer computed different results stops a running server, but only makes a starting server warn', async () => {
+  test('a log entry whose checksum shows that its writer computed different results stops a running server, but only makes a starting server warn', async () => {
     const site = new EtcdSite();
     const { said } = await site.open();
     site.put({ [`log/${SECOND}`]: '[1,"w",1,"node-9",0,1,12345,[[["likes"]]]]' });

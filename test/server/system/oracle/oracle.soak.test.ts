@@ -261,7 +261,7 @@ describe.skipIf(!hasLastRelease)(
       const etcd = isOnEtcd && !isSkipped ? (await EtcdCluster.start(1)).endpoint : undefined;
 
       test.skipIf(isSkipped)(
-        'returns the same statuses and fields, and counts the same, for generated requests, apart from the listed differences',
+        'compared with the last release, the server returns the same statuses and fields, and counts the same, for generated requests, apart from the listed differences',
         async () => {
           const cases = casesOf(operations).filter(
             ({ added }, n) => !isOnEtcd || added.length === 0 || n % EVERY_ON_ETCD === 0,
@@ -284,7 +284,7 @@ describe.skipIf(!hasLastRelease)(
       );
 
       test.skipIf(isSkipped)(
-        'counts a request that reuses an idempotency key the same, even after a restart, an upgrade or a change of token, apart from the listed differences',
+        'the server counts a request that reuses an idempotency key as the last release does, even after a restart, an upgrade or a change of token, apart from the listed differences',
         async () => {
           const comparison = new Comparison(ofSequences, isOnEtcd);
           const outcomes = runOnce(etcd);
@@ -303,7 +303,7 @@ describe.skipIf(!hasLastRelease)(
     });
 
     test.skipIf(!hasEtcd)(
-      'shows every difference that differences.ts lists, so the list has no obsolete entries',
+      'the comparison with the last release shows every difference that differences.ts lists, so the list has no obsolete entries',
       () => {
         expect(
           [...ofRequests, ...ofSequences].filter((each) => !seen.has(each)).map(({ note }) => note),

@@ -60,13 +60,13 @@ describe.skipIf(!hasLastRelease)(
       return { values, acknowledged: keys.map(load.acknowledged) };
     }
 
-    test('is opened by the current server with each acknowledged increment counted once, on the disk engine', async () => {
+    test('data that the last release wrote between kills is opened by the current server with each acknowledged increment counted once, on the disk engine', async () => {
       const { values, acknowledged } = await upgradeAfterKills(['--data-dir', temporaryDirectory()]);
       expect(values).toEqual(acknowledged);
     });
 
     test.skipIf(!hasEtcd)(
-      `is opened by the current server with each acknowledged increment counted once, on etcd${etcdSuffix}`,
+      `data that the last release wrote between kills is opened by the current server with each acknowledged increment counted once, on etcd${etcdSuffix}`,
       async () => {
         const { endpoint } = await EtcdCluster.start(1);
         const { values, acknowledged } = await upgradeAfterKills(['--store', `etcd://${endpoint}/killed`]);

@@ -98,7 +98,7 @@ test.each<Case>([
     '{"counters": [{"key": "/", "value": 7, "nodes": {"node-1": 7}}, {"key": "/thé", "value": 1352, "nodes": {}}], "next_cursor": null}',
     { countColumn: 'value' },
   ],
-])('reads the correct keys and counts from a file with %s', (_, file, options) => {
+])('import reads the correct keys and counts from a file with %s', (_, file, options) => {
   expect(read(file, options)).toEqual(COUNTS);
 });
 
@@ -111,9 +111,12 @@ test.each([
   ["'tis,5\n'=A1,6\n", { "'tis": 5, '=A1': 6 }],
   ['{"url": "/", "views": 7}', { '/': 7 }],
   ['path,count\n', {}],
-])('reads the keys of %j without mistaking any for a header, comment, delimiter or total', (file, counts) => {
-  expect(read(file)).toEqual(counts);
-});
+])(
+  'import reads the keys of %j without mistaking any for a header, comment, delimiter or total',
+  (file, counts) => {
+    expect(read(file)).toEqual(counts);
+  },
+);
 
 test.each([
   ['1,234,567', 1_234_567],
@@ -126,7 +129,7 @@ test.each([
   ['1.352E+03', 1352],
   ['+007', 7],
   ['9007199254740991', Number.MAX_SAFE_INTEGER],
-])('parses the count %j as %d', (text, count) => {
+])('import parses the count %j as %d', (text, count) => {
   expect(read(`path,count\n/,"${text}"`)).toEqual({ '/': count });
 });
 
@@ -143,7 +146,7 @@ test.each([
   'n/a',
   '9007199254740992',
 ])(
-  'refuses %j as a count and names its line, in the first row or a later one, with or without a header',
+  'import refuses %j as a count and names its line, in the first row or a later one, with or without a header',
   (text) => {
     const [bad, good] = [`tea,"${text}"\n`, 'fog,5\nink,6\n'];
     const files = [bad + good, `name,count\n${bad}${good}`, good + bad];
@@ -206,7 +209,7 @@ test.each<[file: string | Buffer, refusal: RegExp, options?: ReadOptions]>([
   [`${PLAIN}\x1a`, /^4: the row has only one cell/],
   [`\`\`\`csv\n${PLAIN}\`\`\`\n`, /it is a Markdown code block/],
   ['\n\n', /the file has no rows/],
-])('refuses the file %j with a message that matches %s', (file, refusal, options) => {
+])('import refuses the file %j with a message that matches %s', (file, refusal, options) => {
   expect(read(file, options)).toMatch(refusal);
 });
 
@@ -222,7 +225,7 @@ test.each([
   ['windows-1252', '2f7468e9', '/thé'],
   ['macintosh', '2f74688e', '/thé'],
 ])(
-  'refuses a file in %s with the line that is not UTF-8, and reads it with --encoding',
+  'import refuses a file in %s with the line that is not UTF-8, and reads it with --encoding',
   (encoding, hex, key) => {
     const file = Buffer.concat([Buffer.from('path,views\n'), Buffer.from(hex, 'hex'), Buffer.from(',5\n')]);
     expect(read(file)).toMatch(/^2: the text is not valid UTF-8: .* --encoding/);
@@ -248,7 +251,7 @@ describe('a row that may hold the total of other rows', () => {
     ['/a,5\n/a,2\n/a 集計,7\n/b,3\n/b 集計,3\n総計,10\n', [6, 3, 5]],
     ['Total views,15\n/a,10\n/b,5\nTotal pages,2\n', [1, 4]],
   ])(
-    'is refused with its line number if it is labeled as a total, as in %j, and only gets a warning with --force',
+    'a row of totals is refused with its line number if it is labeled as a total, as in %j, and only gets a warning with --force',
     (file, lines) => {
       const refusal = JSON.stringify(read(file));
       expect(refusal).toMatch(/labeled as a total.* --force/);
@@ -269,7 +272,7 @@ describe('a row that may hold the total of other rows', () => {
     ['/a,5\n/a,5\n/a Total,10\n/b,3\n/b Total,3\n', '"/a Total" in line 3 is labeled like a total'],
     ['/a,5\n/b,6\nKaikki,8\n', '"Kaikki" in line 3 is not a path'],
     ['/a,10\n/b,6\nSumma,16\nMedel,8\n', '"Summa" in line 3 is not a path'],
-  ])('is suspected in %j, which gets the warning %j', (file, warning) => {
+  ])('a row in %j that looks like a total gets the warning %j', (file, warning) => {
     expect(overcountsIn(file)).toContain(warning);
   });
 
@@ -278,7 +281,9 @@ describe('a row that may hold the total of other rows', () => {
     'a,7\nb,7\n',
     'key,value\ntotal,9\nerrors,2\n',
     'key,value\nlikes,9\n/a,2\n',
-  ])('is not suspected in %j, which gets no warning', (file) => expect(overcountsIn(file)).toBe(''));
+  ])('no row in %j is taken for a total, so there is no warning', (file) =>
+    expect(overcountsIn(file)).toBe(''),
+  );
 });
 
 describe('rows with the same key', () => {
@@ -292,7 +297,7 @@ describe('rows with the same key', () => {
     ['post_id,type,day,views\n7,post,2026-01-01,5\n8,post,2026-01-02,6\n', 'post_id'],
     ['[{"postId": 7, "title": "Notes", "likes": 5}, {"postId": 8, "title": "Notes", "likes": 6}]', 'postId'],
   ])(
-    'are refused, with a suggestion for --key-column, if the whole file would become one counter: %j',
+    'rows with the same key are refused, with a suggestion for --key-column, if the whole file would become one counter: %j',
     (file, keyColumn) => {
       expect(read(file)).toMatch(new RegExp(`one counter.*\\n.*\\n  --key-column ${keyColumn} gives`));
       expect(Object.keys(read(file, { keyColumn })).length).toBeGreaterThan(1);
@@ -306,17 +311,23 @@ describe('rows with the same key', () => {
     ['post,key,value\ntea,views,4\ntea,likes,1\nfog,views,5\n', { views: 9, likes: 1 }, 'column "post"'],
     ['id,path,views\n1,/a,5\n2,/a,6\n3,/a,7\n', { '/a': 18 }, 'column "id"'],
     ['id,slug,likes\n1,tea,5\n2,tea,6\n', { tea: 11 }, 'column "id"'],
-  ])('are summed with a warning if they differ in another column: %j', (file, counts, columns) => {
-    expect(read(file)).toEqual(counts);
-    expect(remarksOn(file)).toContain(`although they differ in ${columns}.`);
-  });
+  ])(
+    'rows with the same key are summed with a warning if they differ in another column: %j',
+    (file, counts, columns) => {
+      expect(read(file)).toEqual(counts);
+      expect(remarksOn(file)).toContain(`although they differ in ${columns}.`);
+    },
+  );
 
   test.each([
     ['post,likes\ntea,5\ntea,6\ntea,7\n', { tea: 18 }],
     ['id,title,likes\n1,Tea,5\n1,Tea,6\n2,Fog,7\n', { Tea: 11, Fog: 7 }],
-  ])('are summed without a warning if they differ only in their counts: %j', (file, counts) => {
-    expect([read(file), remarksOn(file)]).toEqual([counts, '']);
-  });
+  ])(
+    'rows with the same key are summed without a warning if they differ only in their counts: %j',
+    (file, counts) => {
+      expect([read(file), remarksOn(file)]).toEqual([counts, '']);
+    },
+  );
 
   /** Returns the warnings about a file in which the key `tea` has one row for each of `rows`, under `header`. */
   function remarksOnRows(header: string, rows: readonly string[]): string {
@@ -348,13 +359,13 @@ describe('rows with the same key', () => {
     ['date,bounce rate,time on page', ['2026-01-01,12.5%,00:01:10', '2026-01-02,,00:00:45']],
     ['date,title', ['2026-01-01,Tea', '2026-01-02,Tea']],
   ])(
-    'get no warning if they differ in a date, and otherwise only in numbers: columns %s, rows %j',
+    'rows with the same key get no warning if they differ in a date, and otherwise only in numbers: columns %s, rows %j',
     (header, rows) => {
       expect(remarksOnRows(header, rows)).toBe('');
     },
   );
 
-  test('get a warning if a history of 1,200 keys ends with a block of subtotals', () => {
+  test('rows with the same key get a warning if a history of 1,200 keys ends with a block of subtotals', () => {
     const block = (month: string): string =>
       Array.from({ length: 1200 }, (_, n) => `p${n},${month},5\n`).join('');
     const history = `post,month,likes\n${block('2026-01')}${block('2026-02')}`;
@@ -362,14 +373,14 @@ describe('rows with the same key', () => {
     expect(remarksOn(history + block('All'))).toContain('are summed although they differ in');
   });
 
-  test('get a warning if only the last of 1,200 keys has a subtotal', () => {
+  test('rows with the same key get a warning if only the last of 1,200 keys has a subtotal', () => {
     const rows = Array.from({ length: 1200 }, (_, n) => `p${n},2026-01,5\np${n},2026-02,6\n`);
     expect(remarksOn(`post,month,likes\n${rows.join('')}p1199,,11\n`)).toContain(
       'If such rows are subtotals',
     );
   });
 
-  test('get a warning if only the last of 120,000 rows of a history is repeated', () => {
+  test('rows with the same key get a warning if only the last of 120,000 rows of a history is repeated', () => {
     const rows = Array.from(
       { length: 120_000 },
       (_, n) => `p${n % 1000},${1901 + Math.floor(n / 1000)}-01,5\n`,
@@ -379,26 +390,26 @@ describe('rows with the same key', () => {
     );
   });
 
-  test('get a warning if a history has two rows for one key and date, unless the second is a single event', () => {
+  test('rows with the same key get a warning if a history has two rows for one key and date, unless the second is a single event', () => {
     const history = 'date,post,likes\n2026-03-01,tea,4\n2026-03-02,tea,7\n';
     expect(overcountsIn(`${history}2026-03-02,tea,9\n`)).toContain('line 4 has the same key and date');
     expect(remarksOn(`${history}2026-03-02,tea,1\n`)).toBe('');
   });
 
-  test("get a warning if one row of a single key's history equals the sum of its other rows", () => {
+  test("rows with the same key get a warning if one row of a single key's history equals the sum of its other rows", () => {
     const rows = ['01-01,2026-01-31,6', '02-01,2026-02-28,3', '01-01,2026-02-28,9'].map(
       (row) => `/tea,2026-${row}`,
     );
     expect(remarksOn(['page,from,to,views', ...rows].join('\n'))).toContain('in line 4 equals the sum');
   });
 
-  test('get a warning if a row without a date equals the sum of all others, although it shares its key', () => {
+  test('rows with the same key get a warning if a row without a date equals the sum of all others, although it shares its key', () => {
     expect(remarksOn('post,likes\nhome,50\ntea,30\nfog,20\nhome,100\n')).toContain(
       'in line 5 equals the sum',
     );
   });
 
-  test('get no warning if one dated row happens to equal the sum of all others, unless it has a key of its own, like a total', () => {
+  test('rows with the same key get no warning if one dated row happens to equal the sum of all others, unless it has a key of its own, like a total', () => {
     const history = 'date,post,likes\n2026-03-01,tea,4\n2026-03-02,tea,7\n2026-03-02,fog,3\n';
     expect(remarksOn(history)).toBe('');
     expect(remarksOn(`${history}2026-03-02,all,14\n`)).toContain('"all" in line 5 equals the sum');
@@ -423,7 +434,7 @@ describe('rows with the same key', () => {
     ['another id on the same date', 'id,date', ['7,2026-01-01', '7,2026-01-02', '8,2026-01-02']],
     ['a duration, but no date', 'time on page', ['00:01:10', '00:00:45']],
     ['a number of seconds, but no date', 'engagement time', ['70', '45']],
-  ])('are summed with a warning if their other columns have %s', (_, header, rows) => {
+  ])('rows with the same key are summed with a warning if their other columns have %s', (_, header, rows) => {
     expect(remarksOnRows(header, rows)).toContain('are summed although they differ in');
   });
 });
@@ -436,7 +447,7 @@ describe('a column of numbers with "key" or a similar word in its name', () => {
     'Path length',
     'date_key',
     'Hits per URL',
-  ])('is not used as the key column if it is called %j', (name) => {
+  ])('a column of numbers is not used as the key column if it is called %j', (name) => {
     const file = (first: string, second: string): string =>
       `Landing page,Sessions,${name}\n${first},940,6\n${second},311,0\n`;
     expect(read(file('/', '/tea'), { countColumn: 'Sessions' })).toEqual({ '/': 940, '/tea': 311 });
@@ -444,13 +455,13 @@ describe('a column of numbers with "key" or a similar word in its name', () => {
   });
 
   test.each(['key', 'post_key', 'path_id', 'Key ID'])(
-    'is used as the key column if it is called %j',
+    'a column of numbers is used as the key column if it is called %j',
     (name) => {
       expect(read(`${name},title,views\n17,Tea,5\n18,Fog,6\n`)).toEqual({ 17: 5, 18: 6 });
     },
   );
 
-  test('is used as the count column only if there is no other candidate', () => {
+  test('a column of numbers that is named like a key is used as the count column only if there is no other candidate', () => {
     expect(read('Landing page,Key events\n/a,6\n')).toEqual({ '/a': 6 });
     expect(read('path,Key events,views\n/a,6,50\n')).toEqual({ '/a': 50 });
   });
@@ -466,17 +477,20 @@ describe('a second table in the same file', () => {
     [`${pages}Land;Aufrufe\nPeru;11\n`, 4, '1 to 3', '4 to 5'],
     [`${pages}# Tage\n${days}`, 5, '1 to 3', '5 to 255'],
     ['path,views\n/a,5\n\nLand,Code,Besuche\nPeru,PE,1\nMali,ML,2\nLaos,LA,4\n', 4, '1 to 2', '4 to 7'],
-  ])('is refused with the range of lines of each table (case %#)', (file, line, first, second) => {
-    expect(read(file, { skipEmpty: true })).toMatch(
-      new RegExp(`^${line}: a second table.*\\n.*\\n  lines ${first}: .*\\n  lines ${second}: .*$`),
-    );
-  });
+  ])(
+    'a second table in a file is refused with the range of lines of each table (case %#)',
+    (file, line, first, second) => {
+      expect(read(file, { skipEmpty: true })).toMatch(
+        new RegExp(`^${line}: a second table.*\\n.*\\n  lines ${first}: .*\\n  lines ${second}: .*$`),
+      );
+    },
+  );
 
   test.each<[string, ReadOptions?]>([
     ['path,views\n\n/a,5\n\n/b,6\n'],
     ['Visitors,Visits\n3,4\n\npath,title,views\n/a,A,5\n/b,B,6\n'],
     ['path,views,title\n/a,5,A\n\ndraft,,Draft\n/b,6,B\n', { skipEmpty: true }],
-  ])('is not suspected because of the empty lines in %j', (file, options) =>
+  ])('the empty lines in %j are not taken for the start of a second table', (file, options) =>
     expect(read(file, options)).toEqual({ '/a': 5, '/b': 6 }),
   );
 });
@@ -492,7 +506,7 @@ test.each([
   '{"pages": {"/a": 5, "/b": 6}, "referrers": [{"name": "a.example", "count": 3}]}',
   '{"/a": 5, "/b": 6, "/c": 7, "meta": {"version": 1, "year": 2026}}',
 ])(
-  'refuses the ambiguous file %j, and asks for --count-column or --table without guessing a value',
+  'import refuses the ambiguous file %j, and asks for --count-column or --table without guessing a value',
   (file) => {
     expect(read(file)).toMatch(/add (?:--table posts )?(?:--count-column COLUMN|--table PATH)/);
   },
@@ -505,7 +519,7 @@ test.each([
   '/a\n120\n/b\n15\n',
   '/a;120;/b;15\n',
   '["/a", "120", "/b", "15"]',
-])('refuses the oddly separated keys and counts in %j, and does not suggest --count-rows', (file) => {
+])('import refuses the oddly separated keys and counts in %j, and does not suggest --count-rows', (file) => {
   expect(read(file)).toMatch(/put each pair on a line|could be a header or a key/);
   expect(read(file)).not.toContain('--count-rows');
 });
@@ -520,12 +534,12 @@ test.each<[file: string, options: ReadOptions, remark: string]>([
   ['tea,5\n', { prefix: 'likes' }, 'in "likestea": end --prefix with a slash'],
   ['path_id,count\n31,5\n', {}, 'If they are ids'],
   ['path,bot\n/a,1\n', { countRows: true }, 'bots or events'],
-])('reads %j with the options %j, and adds a remark that contains %j', (file, options, remark) => {
+])('import reads %j with the options %j, and adds a remark that contains %j', (file, options, remark) => {
   expect(countsOf(file, options).remarks).toContainEqual(expect.stringContaining(remark));
   expect(overcountsIn(file, options)).toBe('');
 });
 
-test('decodes a file with --encoding, unless the file has a byte order mark', () => {
+test('import decodes a file with --encoding, unless the file has a byte order mark', () => {
   expect(read(Buffer.from('/\x80é,5', 'latin1'), {}, 'windows-1252')).toEqual({ '/€é': 5 });
   expect(read(`\ufeff${PLAIN}`, {}, 'windows-1252')).toEqual(COUNTS);
   expect(read(Buffer.from(PLAIN, 'utf16le'), {}, 'utf-16le')).toEqual(COUNTS);
@@ -586,7 +600,7 @@ describe('an export', () => {
   );
 
   test.each(['csv', 'json'] as const)(
-    'in the format %s is read back by import as the same counters, for any valid keys',
+    'an export in the format %s is read back by import as the same counters, for any valid keys',
     async (format) => {
       const property = fc.asyncProperty(counters, async (all) => {
         const { byKey } = countsOf(textOf(Buffer.from(await exported(all, format)), undefined));
@@ -596,7 +610,7 @@ describe('an export', () => {
     },
   );
 
-  test('in CSV escapes keys that a spreadsheet would run as formulas, and has a byte order mark only if it is not ASCII', async () => {
+  test('an export in CSV escapes keys that a spreadsheet would run as formulas, and has a byte order mark only if it is not ASCII', async () => {
     const all = ['=SUM(A1)', '+1', '-1', '@a', ' =1', "'=1", 'a;=1', 'tea'].map((key) => counterOf(key, 1));
     expect(await exported(all, 'csv')).toBe(
       `key,value\n'=SUM(A1),1\n'+1,1\n'-1,1\n'@a,1\n' =1,1\n''=1,1\n"a;=1",1\ntea,1\n`,
@@ -610,14 +624,14 @@ describe('subtotal rows that have the same key as the rows that they sum', () =>
     `path,month,views\n/tea,2026-10,412\n/tea,2026-11,377\n/tea,${label},789\n/fog,2026-10,158\n`;
 
   test.each(['Total', 'subtotal', 'Summe'])(
-    'are refused if a cell says %s, and are added to the count with --force',
+    'subtotal rows are refused if a cell says %s, and are added to the count with --force',
     (label) => {
       expect(read(report(label))).toMatch(/^4: this row of "\/tea" is labeled as a total/);
       expect(read(report(label), { force: true })).toEqual({ '/tea': 1578, '/fog': 158 });
     },
   );
 
-  test('get a warning that a count may be too large if they are labeled in JSON, or are imported with --force', () => {
+  test('subtotal rows get a warning that a count may be too large if they are labeled in JSON, or are imported with --force', () => {
     const json = JSON.stringify([
       { path: '/tea', country: 'DE', views: 5 },
       { path: '/tea', country: 'Total', views: 5 },
@@ -627,16 +641,16 @@ describe('subtotal rows that have the same key as the rows that they sum', () =>
   });
 
   test.each(['', 'All', '2026', '2026-00'])(
-    'get a warning that a count may be too large if they have %j in place of a month',
+    'subtotal rows get a warning that a count may be too large if they have %j in place of a month',
     (label) => expect(overcountsIn(report(label))).toContain('If such rows are subtotals'),
   );
 
-  test('get that warning with any label, if every key with several rows has a subtotal', () => {
+  test('subtotal rows with any label get a warning that a count may be too large, if every key with several rows has one', () => {
     const file = 'page,country,views\n/tea,DE,9\n/tea,FR,5\n/tea,World,14\n/fog,DE,4\n/fog,World,4\n';
     expect(overcountsIn(file)).toContain('has a row that equals the sum of its other rows');
   });
 
-  test('get that warning if they follow a breakdown of 1,200 keys', () => {
+  test('subtotal rows get a warning that a count may be too large if they follow a breakdown of 1,200 keys', () => {
     const rows = Array.from({ length: 1200 }, (_, n) => `p${n},DE,5\np${n},FR,6\n`);
     expect(overcountsIn(`page,country,views\n${rows.join('')}p1199,,11\n`)).toContain('an empty cell');
   });
@@ -647,11 +661,11 @@ describe('subtotal rows that have the same key as the rows that they sum', () =>
     ['one key whose counts happen to add up', '/tea,DE,3\n/tea,FR,2\n/tea,US,1\n/fog,DE,9\n/fog,FR,5'],
     ['one such key, and no other key with several rows', '/tea,DE,3\n/tea,FR,2\n/tea,US,1\n/fog,DE,9'],
     ['a row that happens to equal the sum of all others', '/tea,DE,100\n/tea,FR,50\n/fog,DE,50'],
-  ])('are not suspected in a breakdown by country that has %s', (_, rows) => {
+  ])('no row is taken for a subtotal in a breakdown by country that has %s', (_, rows) => {
     expect(overcountsIn(`page,country,views\n${rows}\n`)).toBe('');
   });
 
-  test('are not confused with ordinary rows whose title is or begins with a word such as "Sum" or "Total"', () => {
+  test('subtotal rows are not confused with ordinary rows whose title is or begins with a word such as "Sum" or "Total"', () => {
     const file =
       'path,title,views\n/a,Sum,4\n/a,Sum,5\n/b,Total eclipse,7\n/b,Eclipse,1\n/c,tea,412\n/c,sum,3\n';
     expect(read(file)).toEqual({ '/a': 9, '/b': 8, '/c': 415 });

@@ -42,13 +42,16 @@ describe('a row with more than 200 fields', () => {
     ['the numbers of two of the first 200 fields', [{ a: { b: 'tea', c: 5 }, wide, views: 7 }], '1', '2'],
     ['a number that is also the name of a later field', [['tea', { a: 4, b: 5, wide }, 7]], '1', '3'],
     ['an element of a long list', [['tea', ...Object.values(wide), 5]], '1', '252'],
-  ])('is imported if the flags name %s', (_, file, keyColumn, countColumn) => {
-    expect(countsIn(file, { keyColumn, countColumn })).toEqual({ tea: 5 });
-    expect(warningsOf(file, { keyColumn, countColumn })).toEqual([]);
-  });
+  ])(
+    'a row with more than 200 fields is imported if the flags name %s',
+    (_, file, keyColumn, countColumn) => {
+      expect(countsIn(file, { keyColumn, countColumn })).toEqual({ tea: 5 });
+      expect(warningsOf(file, { keyColumn, countColumn })).toEqual([]);
+    },
+  );
 
   test.each<ReadOptions>([{}, { keyColumn: 'path' }, { countColumn: 'views' }])(
-    'is refused with the options %j, which do not name both columns',
+    'a row with more than 200 fields is refused with the options %j, which do not name both columns',
     (options) => {
       expect(refusalOf([{ path: 'tea', views: 5, wide }], options)).toMatch(
         /more than 200 different fields: .* --key-column NAME --count-column NAME$/,
@@ -56,18 +59,18 @@ describe('a row with more than 200 fields', () => {
     },
   );
 
-  test('needs only --key-column if each row counts 1', () => {
+  test('a row with more than 200 fields needs only --key-column if each row counts 1', () => {
     const file = [{ wide, path: 'tea' }];
     expect(refusalOf(file, { countRows: true })).toMatch(/--key-column NAME$/);
     expect(countsIn(file, { countRows: true, keyColumn: 'path' })).toEqual({ tea: 1 });
   });
 
-  test('is refused if a flag gives the number of a field after the first 200', () => {
+  test('a row with more than 200 fields is refused if a flag gives the number of a field after the first 200', () => {
     const options = { keyColumn: 'path', countColumn: '252' };
     expect(refusalOf([{ path: 'tea', ...wide, n: 5 }], options)).toContain('does not match');
   });
 
-  test('is offered with both flags when import asks about the parts of the file', () => {
+  test('when import asks which part of a file to read, it suggests both column flags for rows with more than 200 fields', () => {
     const file = { tea: { views: 5, wide }, fog: { views: 7, wide }, site: 'a' };
     expect(refusalOf(file)).toContain('--table . --key-column key --count-column views (');
   });
@@ -109,39 +112,39 @@ describe('a list inside a row', () => {
     const argument = table.includes(' ') ? `'${table}'` : table;
     const first = list === '' ? '1' : `${list}.1`;
 
-    test('can be chosen with --table', () => {
+    test('a list inside a row can be chosen with --table', () => {
       expect(countsIn(file, { table })).toEqual(COUNTS);
       expect(warningsOf(file, { table })).toEqual([]);
     });
 
-    test('is suggested when import asks for the columns', () => {
+    test('a list inside a row is suggested when import asks for the columns', () => {
       expect(refusalOf(file)).toContain(`add --table ${argument} instead`);
     });
 
     const named = { keyColumn: `${first}.path`, countColumn: `${first}.views`, skipEmpty: true };
 
-    test('gets a warning with that suggestion if the numbers of the columns select one element', () => {
+    test('a list inside a row gets a warning that suggests --table if the numbers of the columns select one element', () => {
       const [keyColumn, countColumn] = refusalOf(file).match(/\d+(?= ".*": (?:\/tea|5)$)/gm) ?? [];
       const options = { ...named, keyColumn, countColumn };
       expect(warningsOf(file, options)).toEqual([expect.stringContaining(`--table ${argument}`)]);
     });
 
-    test('gets no warning if the flags name that element', () => {
+    test('a list inside a row gets no warning if the flags name one of its elements', () => {
       expect([countsIn(file, named), warningsOf(file, named)]).toEqual([{ '/tea': 5 }, []]);
     });
   });
 
-  test('is listed with the other lists if there are several', () => {
+  test('a list inside a row is listed with the other lists if there are several', () => {
     expect(refusalOf([{ pages }, { pages, referrers: pages }])).toMatch(
       /--table 1.pages: 2 rows.*\n.*--table 2.pages: .*\n.*--table 2.referrers: [^]*add --table PATH/,
     );
   });
 
-  test('is listed if --table names a part that does not exist', () => {
+  test('a list inside a row is listed if --table names a part that does not exist', () => {
     expect(refusalOf([{ pages }], { table: 'pages' })).toMatch(/"1.pages": 2 rows[^]*or leave out --table/);
   });
 
-  test('gets a warning that --table reads only one row, if other rows have counts too', () => {
+  test('a list inside a row gets a warning that --table reads only one row, if other rows have counts too', () => {
     const file = [{ pages }, { pages: [{ path: '/ink', views: 1 }] }];
     expect(warningsOf(file, { keyColumn: '1', countColumn: '2' })).toEqual([
       expect.stringMatching(/--table 1.pages .* leaves out the other rows/),
@@ -180,7 +183,7 @@ describe('a list inside a row', () => {
       '3',
     ],
   ])(
-    'gets a warning without --table if it has %s, unless a flag names the element',
+    'a list inside a row gets a warning without --table if it has %s, unless a flag names the element',
     (_, lists, countColumn, number) => {
       const file = lists.map((days, at) => ({ path: `/${at}`, days }));
       const warnings = warningsOf(file, { keyColumn: 'path', countColumn: number });
@@ -190,7 +193,7 @@ describe('a list inside a row', () => {
     },
   );
 
-  test('gets its warning together with the suggestion to name one of its elements', () => {
+  test('a list inside a row gets its warning together with the suggestion to name one of its elements', () => {
     const rows = Array.from({ length: 200 }, (_, at) => ({ path: `/${at}`, title: 'a', days: [{ n: 15 }] }));
     const refusal = refusalOf([...rows, { path: '/tea', days: [{ n: 20 }, { n: 9000 }] }]);
     expect(refusal).toContain('add --count-column days.1.n');
@@ -198,7 +201,7 @@ describe('a list inside a row', () => {
     expect(refusalOf(rows)).not.toContain('warning');
   });
 
-  test('gets no warning together with that suggestion if --key-column names the element', () => {
+  test('if --key-column names an element of a list inside a row, the suggestion to name an element comes without a warning', () => {
     const file = [
       { pages: [{ path: '/a', title: 'A', n: 15 }, { path: '/b' }] },
       { pages: [{ path: '/c', title: 'C', n: 20 }] },
@@ -208,7 +211,7 @@ describe('a list inside a row', () => {
     expect(refusal).not.toContain('warning');
   });
 
-  test('gets a warning for each of two parallel lists whose element no flag names', () => {
+  test('a list inside a row gets a warning for each of two parallel lists whose element no flag names', () => {
     const file = [
       { paths: ['/a', '/b'], views: [5, 7] },
       { paths: ['/c', '/d'], views: [1, 2] },
@@ -219,7 +222,7 @@ describe('a list inside a row', () => {
     ]);
   });
 
-  test('gets no warning if it has the metrics of the only row', () => {
+  test('a list inside a row gets no warning if it has the metrics of the only row', () => {
     const file = [
       {
         dimensionValues: [{ value: '/tea' }, { value: 'web' }],
@@ -261,7 +264,7 @@ describe('a list inside a row', () => {
       pages.map(({ path, views }) => ({ path, metrics: [{ value: 1 }, { value: views }] })),
       { countColumn: 'metrics.2.value' },
     ],
-  ])('gets no warning if it %s', (_, file, options) => {
+  ])('a list inside a row gets no warning if it %s', (_, file, options) => {
     expect(countsIn(file, options)).toEqual(COUNTS);
     expect(warningsOf(file, options)).toEqual([]);
   });
@@ -345,40 +348,43 @@ describe('a question about the parts of a file', () => {
       '--table . --count-column downloads',
       downloads,
     ],
-  ])('lists a flag that reads the top level, if that has %s', (_, file, flags, counts) => {
-    expect(refusalOf(file)).toContain(`\n  ${flags} (`);
-    const [table, keyColumn, countColumn] = ['table', 'key-column', 'count-column'].map(
-      (flag) => new RegExp(`--${flag} (\\S+)`).exec(flags)?.[1],
-    );
-    expect(countsIn(file, { table, keyColumn, countColumn })).toEqual(counts);
-  });
+  ])(
+    "import's question about a nested file lists a flag that reads the top level, if that has %s",
+    (_, file, flags, counts) => {
+      expect(refusalOf(file)).toContain(`\n  ${flags} (`);
+      const [table, keyColumn, countColumn] = ['table', 'key-column', 'count-column'].map(
+        (flag) => new RegExp(`--${flag} (\\S+)`).exec(flags)?.[1],
+      );
+      expect(countsIn(file, { table, keyColumn, countColumn })).toEqual(counts);
+    },
+  );
 
-  test('does not advise leaving out a mistyped --table, which could import another part', () => {
+  test("import's question about a nested file does not advise leaving out a mistyped --table, which could import another part", () => {
     expect(refusalOf({ counts: figures, referrers: pages }, { table: 'count' })).not.toContain('leave out');
   });
 
-  test('says that the figures are only read without the --count-column that was given', () => {
+  test("import's question about a nested file says that top-level counts are only read without the --count-column that was given", () => {
     const file = { views: 500, before: { views: 310 }, after: { views: 600 } };
     expect(refusalOf(file, { countColumn: 'views' })).toContain('--table . without --count-column (');
   });
 
-  test('shortens a long list of columns, and says how many choices it leaves out', () => {
+  test("import's question about a nested file shortens a long list of columns, and says how many choices it leaves out", () => {
     const lines = refusalOf({ site: 'a', views: fields(100, 1), likes: fields(100, 1) }).split('\n');
     expect(lines.filter((line) => line.includes('--count-column'))).toHaveLength(20);
     expect(lines).toContain('  and 80 more');
   });
 
-  test('does not offer the fields of a list inside the rows as columns of the top level', () => {
+  test("import's question about a nested file does not offer the fields of a list inside the rows as columns of the top level", () => {
     const row = { downloads: 900, replies: pages };
     expect(refusalOf({ tea: row, fog: row })).not.toContain('--count-column replies');
   });
 
-  test('does not offer one element of a list inside the rows as their counts', () => {
+  test("import's question about a nested file does not offer one element of a list inside the rows as their counts", () => {
     const file = { blog: { '/': 5, daily: [10, 20] }, shop: { '/': 7, daily: [30, 40] } };
     expect(refusalOf(file)).not.toContain('--count-column daily');
   });
 
-  test('offers a field as the key if it names any row that has a count', () => {
+  test("import's question about a nested file offers a field as the key if it names any row that has a count", () => {
     const file = {
       meta: { name: 'a' },
       a: { slug: 'tea', views: 5 },
@@ -391,7 +397,7 @@ describe('a question about the parts of a file', () => {
     expect(countsIn(file, { ...options, skipEmpty: true })).toEqual({ tea: 5, fog: 7 });
   });
 
-  test('does not read the only object beside the figures as a row', () => {
+  test('import does not read the only object beside top-level counts as a row', () => {
     const options = { table: '.', countColumn: 'pageviews' };
     expect(refusalOf({ ...figures, before: figures }, options)).toContain('does not match');
   });
@@ -402,27 +408,27 @@ describe('a question about the parts of a file', () => {
     [{ took: 0.03, counts: COUNTS }],
     [{ posts: { tea: { views: 5, likes: 1 }, fog: { views: 7, likes: 2 } } }],
     [{ views: 5, '.': COUNTS, other: COUNTS }],
-  ])('lists no such flag for %j', (file) => {
+  ])("import's question about a nested file lists no flag for the top level of %j", (file) => {
     expect(refusalOf(file)).not.toContain('top level');
   });
 
-  test('lists the columns of counts with --table . too, if the top level has rows', () => {
+  test("import's question about a nested file lists the columns of counts with --table . too, if the top level has rows", () => {
     expect(refusalOf({ tea, fog: { downloads: 70, 'beta/2': 5 } }, { table: '.' })).toContain(
       '--count-column downloads',
     );
   });
 
-  test('does not complain of a name that appears twice in a part that is not read as a row', () => {
+  test('import accepts a name that appears twice in a part that is not read as a row', () => {
     expect(countsIn({ query: { 'a.b': 1, a: { b: 1 } }, data: { pages } })).toEqual(COUNTS);
     expect(refusalOf('{"views": {"/tea": 5, "/tea": 2}}')).toContain('add --table views');
   });
 
-  test('reads the same forms of a count with --table . as in any other table, and no fractions', () => {
+  test('import reads the same forms of a count with --table . as in any other table, and no fractions', () => {
     const file = { a: '12,34,567', b: '1’234', c: '500.0', rate: '0.125', before: { a: 3 } };
     expect(countsIn(file, { table: '.' })).toEqual({ a: 1_234_567, b: 1234, c: 500 });
   });
 
-  test('is not asked with --table . if the whole file is a table, or if a part has that name', () => {
+  test("import's question about a nested file is not asked with --table . if the whole file is a table, or if a part has that name", () => {
     for (const file of [COUNTS, pages, { views: 5, '.': COUNTS }])
       expect(countsIn(file, { table: '.' })).toEqual(COUNTS);
   });
@@ -432,7 +438,7 @@ describe('the preview', () => {
   const partsOf = (file: unknown, options?: ReadOptions): string[] =>
     read(file, options).reading.filter((line) => line.startsWith('parts'));
 
-  test('names the values that are beside the rows of the top level', () => {
+  test('the preview names the values that are beside the rows of the top level', () => {
     const file = { tea: { views: 5 }, fog: { views: 7 }, rain: 3 };
     expect(partsOf(file, { table: '.', countColumn: 'views' })).toEqual([
       'parts of the file not read: "rain"',
@@ -451,18 +457,24 @@ describe('the preview', () => {
     [{ rows: [], other: { tea: 5 } }, 'rows', '"other"'],
     [{ ['a'.repeat(50)]: 1, pages }, undefined, `"${'a'.repeat(50)}"`],
     [{ 'a\u001b': 1, pages }, undefined, '"a\\u001b"'],
-  ])('of %j with the table %j names the parts beside it, and does not warn', (file, table, parts) => {
-    expect(partsOf(file, { table })).toEqual([`parts of the file not read: ${parts}`]);
-    expect(warningsOf(file, { table })).toEqual([]);
-  });
+  ])(
+    'the preview of %j with the table %j names the parts beside it, and does not warn',
+    (file, table, parts) => {
+      expect(partsOf(file, { table })).toEqual([`parts of the file not read: ${parts}`]);
+      expect(warningsOf(file, { table })).toEqual([]);
+    },
+  );
 
-  test('names objects and lists before plain values, and counts the parts after the tenth', () => {
+  test('the preview names objects and lists before plain values, and counts the parts after the tenth', () => {
     expect(partsOf({ ...fields(20), views: { tea: 5 }, pages })).toEqual([
       expect.stringMatching(/: "views", "f1", .*"f9", and 11 more$/),
     ]);
   });
 
-  test.each([[pages], [{ data: { pages } }]])('of %j names no parts, because all of it is read', (file) => {
-    expect(partsOf(file)).toEqual([]);
-  });
+  test.each([[pages], [{ data: { pages } }]])(
+    'the preview of %j names no parts, because all of it is read',
+    (file) => {
+      expect(partsOf(file)).toEqual([]);
+    },
+  );
 });
