@@ -230,7 +230,6 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
     timeouts: { headMs: 50 },
     change: ({ method, path }) => `${method} ${path} HTTP/1.1\r\nHost: localhost\r\n`,
   }),
-  too_many_at_once: refusing('too_many_at_once'),
   too_many_counters: refusing('too_many_counters'),
   too_many_idempotency_keys: () => ({
     store: usualStore({ maxIdempotencyRecords: 1 }),
