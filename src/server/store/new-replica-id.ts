@@ -36,7 +36,7 @@
  * triggers again.
  *
  * Some rollbacks go unnoticed, because no peer that the server waits for has the later totals, or because the server
- * does not start again. docs/cluster.md lists them.
+ * does not start again. docs/exact-counts.md lists them.
  *
  * The callers gather the facts and store the new id: disk/recovery.ts for `open`, disk/disk-store.ts and
  * etcd/log-state.ts for `share`, state-machine.ts for `merge`, and ../life.ts for `serve`. All servers on etcd must
