@@ -39,10 +39,10 @@ export interface Identity {
 
 /** The data directory that has counted the totals under a plain node id. */
 export interface PlainOwner {
-  /** The name that those totals get at another server with the same node id. */
+  /** The name of the directory in the response of `/counter/sync`. */
   readonly source: string;
   /** The keys of the counters whose total under the plain node id was merged from another server, not counted there. */
-  readonly outgrown: ReadonlySet<string>;
+  readonly outgrown: Set<string>;
 }
 
 /** Returns the identity of a new data directory, which has no earlier replica ids. `nodeId` must not contain `~`. */
@@ -66,6 +66,9 @@ export const withSuffix = (identity: Identity, suffix: number): Identity => ({
 export const copyOf = (identity: Identity): Identity => ({
   ...identity,
   earlier: copyEarlier(identity.earlier),
+  ...(identity.plainOwner && {
+    plainOwner: { ...identity.plainOwner, outgrown: new Set(identity.plainOwner.outgrown) },
+  }),
 });
 
 const copyEarlier = (earlier: Identity['earlier']): Map<string, Set<string>> =>
@@ -77,8 +80,9 @@ const copyEarlier = (earlier: Identity['earlier']): Map<string, Set<string>> =>
  */
 export type Outgrown = readonly (readonly [replicaId: string, key: string])[];
 
-export function noteOutgrown({ earlier }: Identity, outgrown: Outgrown): void {
-  for (const [id, key] of outgrown) earlier.get(id)?.add(key);
+export function noteOutgrown({ nodeId, earlier, plainOwner }: Identity, outgrown: Outgrown): void {
+  for (const [id, key] of outgrown)
+    (earlier.get(id) ?? (id === nodeId ? plainOwner?.outgrown : undefined))?.add(key);
 }
 
 /**

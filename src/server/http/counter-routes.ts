@@ -132,7 +132,7 @@ const source = optional(
   nameOf(
     'the source',
     'invalid_body',
-    'The `source` from `/counter/sync/{key}`. It keeps the totals of two standalone servers with the same node id apart.',
+    'The `source` from `/counter/sync/{key}`. With it, a server refuses to hide a total that another server has counted under the same node id.',
   ),
 );
 

@@ -107,17 +107,17 @@ describe('merging the response of /counter/sync into the same server or another 
   );
 });
 
-test('two servers with the same node id that exchange their states through either route both get the sums', async () => {
+test('two servers with the same node id get the sums through either route by following the refusals', async () => {
   const [a, b] = await Promise.all([startServer(), startServer()]);
   const counts = { less: [5, 3], more: [3, 5], equal: [4, 4] } as const;
   for (const [key, [ofA, ofB]] of Object.entries(counts)) {
     await Promise.all([a.increment(key, ofA), b.increment(key, ofB)]);
     const state = async (from: ServerProcess) => (await from.get(`/counter/sync/${key}`)).body;
-    for (let round = 0; round < 2; round++) {
-      await a.post(`/counter/merge/${key}`, await state(b));
-      await b.post('/counters/merge', `{"counters":[${await state(a)}]}`);
-      expect([key, (await a.read(key)).value, (await b.read(key)).value]).toEqual([key, 8, 8]);
-    }
+    const intoA = async () => a.post(`/counter/merge/${key}`, await state(b));
+    const intoB = async () => b.post('/counters/merge', `{"counters":[${await state(a)}]}`);
+    expect((await intoA()).body).toMatch(/"value":8|"same_node_id".*first merge this server's/);
+    expect([(await intoB()).status, (await intoA()).status]).toEqual([200, 200]);
+    expect([key, (await a.read(key)).value, (await b.read(key)).value]).toEqual([key, 8, 8]);
   }
 });
 

@@ -12,8 +12,10 @@ import { carriedOverAs } from '../../../common/crdt/carried-over.ts';
 import {
   type CounterState,
   differenceUpTo,
+  incremented,
   isBounded,
   LOWER_BOUND,
+  nodesOf,
   type Totals,
   zero,
 } from '../../../common/crdt/counter-state.ts';
@@ -21,6 +23,7 @@ import { type GCounter, merge as mergeParts } from '../../../common/crdt/g-count
 import {
   copyOf,
   type Identity,
+  noteOutgrown,
   outgrow,
   type PlainOwner,
   randomSuffix,
@@ -31,7 +34,7 @@ import { type Clock, pause, type Timer, within } from '../../../common/runtime/c
 import type { Files } from '../../../common/runtime/files.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
-import { ApiError } from '../api-error.ts';
+import { ApiError, overflow } from '../api-error.ts';
 import type { Counters } from '../counters.ts';
 import { type IdempotencyRecords, valuesToKeep } from '../idempotency.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
@@ -54,7 +57,7 @@ import type { Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
 import { DirectoryError, LostLogError } from './directory-check.ts';
 import { GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
-import { isSourceOf, plainOwnerOf, shortHash, takingOver, withLocalNames } from './plain-totals.ts';
+import { isSourceOf, judgeMerge, plainOwnerOf, shortHash, withoutOwnCopy } from './plain-totals.ts';
 import { recover, type Recovered } from './recovery.ts';
 import { Rescue } from './rescue.ts';
 import { SNAPSHOT_TEMPORARY } from './snapshot.ts';
@@ -335,12 +338,27 @@ export class DiskStore implements Store {
     if (this.refusal !== undefined) throw this.refusal;
     const { nodeId, otherMembers } = this;
     const owner = this.#plainOwner;
-    const isTakingOver = isSourceOf(nodeId, source) && this.#isPlainIdUnused();
-    const parts =
-      owner === undefined || isTakingOver ? shown : withLocalNames({ nodeId, owner }, key, shown, source);
+    const held = nodesOf(this, this.#groupCommit.stateOf(key) ?? zero);
+    const next = judgeMerge(this.#identity, owner, { key, parts: shown, source, held });
+    const parts = withoutOwnCopy(shown, owner);
     if (parts.has(LOWER_BOUND) && otherMembers?.exist) return this.#mergeInCluster(key, parts, otherMembers);
-    const { maxNodes } = this.#options.limits;
-    return this.#whenStored(key, this.#merge(key, parts, maxNodes, isTakingOver ? source : undefined));
+    const isTakingOver = isSourceOf(nodeId, source) && this.#isPlainIdUnused();
+    let state = this.#merge(key, parts, this.#options.limits.maxNodes, isTakingOver ? source : undefined);
+    if (next === 'move') state = this.#movePlainTotal(key, state, held.get(nodeId) ?? 0);
+    if (next !== undefined) {
+      noteOutgrown(this.#identity, [[nodeId, key]]);
+      this.#groupCommit.batchOf(key)?.outgrown.push([nodeId, key]);
+    }
+    return this.#whenStored(key, state);
+  }
+
+  /** Counts this directory's total under the plain node id again, under a random replica id. Throws an ApiError. */
+  #movePlainTotal(key: string, state: CounterState, total: number): CounterState {
+    if (this.#identity.suffix === 1) this.#changeIdentity(this.#nextIdentity());
+    const moved = incremented(this.#identity, state, total);
+    if (moved === undefined) throw overflow(key);
+    this.#groupCommit.openBatch().set(key, moved);
+    return moved;
   }
 
   /** Merges parts with a lower bound, and stores a total in place of that bound (see cluster/lower-bounds.ts). */
@@ -549,7 +567,8 @@ export class DiskStore implements Store {
     if (changes.size === 0) return state;
     if (identity !== undefined) {
       const past = this.replicaId;
-      this.#changeIdentity(source === undefined ? identity : takingOver(identity, source));
+      const plainOwner = source === undefined ? identity.plainOwner : { source, outgrown: new Set<string>() };
+      this.#changeIdentity({ ...identity, plainOwner });
       this.#options.warn(
         `received a larger total for this server's replica id ${past} than its disk holds, as happens after a rollback: continuing as ${this.replicaId}`,
       );

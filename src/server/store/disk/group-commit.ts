@@ -144,7 +144,7 @@ export class GroupCommit {
     this.#committing?.reject(
       new ApiError(
         'unknown_outcome',
-        'the disk failed while this request was being stored, so it may or may not have been counted: try again later with the same idempotency key',
+        'the disk or the log failed while this request was being stored, so it may or may not have been counted: try again later with the same idempotency key',
       ),
     );
     for (const batch of this.#waiting.splice(0)) batch.reject(reason);

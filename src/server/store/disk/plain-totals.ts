@@ -1,24 +1,25 @@
 /**
- * Keeps the totals of two standalone servers apart when both have the same node id.
+ * Keeps a merge from hiding a total when two standalone servers have the same node id.
  *
  * A standalone server counts under its plain node id, which is `node-1` by default. A merge keeps the larger total for
- * each name, so one server's `node-1` would hide the other's. The response of `/counter/sync` therefore has a *source*,
- * such as `node-1~q83vEjRWeJA1`, which names the data directory that has counted the total under the plain node id. A
- * server with the same node id stores that total under the name of the source, unless the source is its own directory.
+ * each name, so one server's `node-1` can hide the other's. The response of `/counter/sync` therefore has a *source*, such
+ * as `node-1~q83vEjRWeJA1`, which names the data directory that has counted the total under the plain node id.
  *
- * Suppose that a has counted 5, and b has counted 3. After a merge from b, a has `{"node-1": 5, "node-1~B": 3}`. When
- * that state goes back, b recognizes its own total in `node-1~B`, and ends with `{"node-1": 3, "node-1~A": 5}`. Both
- * have 8, however often the merges are repeated.
+ * Only the server with the smaller total can make room: it moves its total to a random replica id (see `merged` in
+ * counter-state.ts). If a has counted 5 and b has counted 3, a merge into b gives `{"node-1": 5, "node-1~k3f9qz": 3}`, and
+ * that state is safe to merge anywhere. A merge of b's 3 into a is refused. If the totals are equal, the order of the
+ * sources decides which server moves, because the total would count twice if both did.
  *
- * A source belongs to the counts and not to the files, so that the same counts never get a second name. A copy or a
- * restored backup keeps the source of its original. A directory that has never counted takes over the first source that
- * it merges, so that a new disk continues the counts of a lost disk under their old name.
+ * A copy or a restored backup keeps the source of its original, and a directory that has never counted takes over the
+ * first source that it merges. Such a directory never moves the total, because the original may move it too. If no server
+ * can move, the user sends the total under the name of its source. The server never renames a total by itself, because
+ * the same total can arrive without a source, as in an export, and would then count under both names.
  */
 import { hash } from 'node:crypto';
+import { LOWER_BOUND } from '../../../common/crdt/counter-state.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import type { Identity, PlainOwner } from '../../../common/crdt/replica-id.ts';
-
-const noKeys: ReadonlySet<string> = new Set();
+import { ApiError } from '../api-error.ts';
 
 /** Returns a name of 12 characters that reveals nothing about `text`. */
 export const shortHash = (text: string): string => hash('sha256', text, 'base64url').slice(0, 12);
@@ -29,7 +30,7 @@ export const shortHash = (text: string): string => hash('sha256', text, 'base64u
  */
 export function plainOwnerOf(identity: Identity, directory: string | undefined): PlainOwner | undefined {
   const { nodeId, suffix, earlier, plainOwner } = identity;
-  const outgrown = suffix === 1 ? noKeys : earlier.get(nodeId);
+  const outgrown = suffix === 1 ? new Set<string>() : earlier.get(nodeId);
   if (outgrown === undefined || directory === undefined) return plainOwner;
   return { source: `${nodeId}~${shortHash(directory)}`, outgrown };
 }
@@ -38,28 +39,52 @@ export function plainOwnerOf(identity: Identity, directory: string | undefined):
 export const isSourceOf = (nodeId: string, source: string | undefined): source is string =>
   source?.startsWith(`${nodeId}~`) === true;
 
-/** Returns the identity of a directory that has never counted, once it has merged totals from `source`. */
-export const takingOver = (identity: Identity, source: string): Identity => ({
-  ...identity,
-  plainOwner: { source, outgrown: noKeys },
-});
+/** A client's merge, with what the store has of that counter. */
+interface Merge {
+  readonly key: string;
+  readonly parts: GCounter;
+  readonly source: string | undefined;
+  /** The totals that the counter has before the merge. */
+  readonly held: GCounter;
+}
 
-/** Returns the parts of a merge from `source` with the names that they have in the directory of `owner`. */
-export function withLocalNames(
-  { nodeId, owner }: { readonly nodeId: string; readonly owner: PlainOwner },
-  key: string,
-  parts: GCounter,
-  source: string | undefined,
-): GCounter {
-  const isOutgrown = owner.outgrown.has(key);
-  const theirName = isSourceOf(nodeId, source) && source !== owner.source && !isOutgrown ? source : nodeId;
-  const renamed = new Map<string, number>();
-  for (const [name, total] of parts) {
-    // In an outgrown counter (see `Identity.earlier`), this directory's total has moved to a random replica id, and the
-    // plain node id holds another server's total. Merging our own total back in would count it twice.
-    if (name === owner.source && isOutgrown) continue;
-    const local = name === owner.source ? nodeId : name === nodeId ? theirName : name;
-    renamed.set(local, Math.max(total, renamed.get(local) ?? 0));
-  }
-  return renamed;
+/**
+ * Says what has to follow a merge, or throws an ApiError if the merge would hide a total under the plain node id.
+ *
+ * - `move`: Both totals are equal, and the store has to move its own to a random replica id.
+ * - `note`: The merge brings another directory's total into a copy, which must not take that total for its original's.
+ */
+export function judgeMerge(
+  { nodeId, plainOwner: original }: Identity,
+  owner: PlainOwner | undefined,
+  { key, parts, source, held }: Merge,
+): 'move' | 'note' | undefined {
+  const [theirs = 0, ours = 0] = [parts.get(nodeId), held.get(nodeId)];
+  if (theirs === 0 || (owner !== undefined && source === owner.source)) return undefined;
+  const accepted = ours === 0 && original !== undefined ? 'note' : undefined;
+  if (!isSourceOf(nodeId, source)) return accepted;
+  // Once a user has renamed one of the two totals, moving the other would count it twice.
+  const isRenamed = held.has(source) || (owner !== undefined && parts.has(owner.source));
+  if (isRenamed || theirs < ours) throw sameNodeId(nodeId, key, source);
+  if (ours === 0 || owner === undefined || owner.outgrown.has(key)) return accepted;
+  if (original !== undefined) throw sameNodeId(nodeId, key, source);
+  if (theirs > ours) return undefined;
+  // A move after the merge would add to a lower bound that the merge has brought.
+  if (source < owner.source && !parts.has(LOWER_BOUND)) return 'move';
+  throw sameNodeId(nodeId, key, source);
+}
+
+const sameNodeId = (nodeId: string, key: string, source: string): ApiError =>
+  new ApiError(
+    'same_node_id',
+    `two data directories have counted ${JSON.stringify(key)} as ${nodeId}, and one total would hide the other. ` +
+      "To get the sum, first merge this server's /counter/sync into the other server, and then merge that server's new response here. " +
+      `If that server is gone or refuses too, rename ${JSON.stringify(nodeId)} to ${JSON.stringify(source)} in "nodes". ` +
+      'If both totals are copies of the same counts, leave out "source"',
+  );
+
+/** Returns `parts` without the copy of this directory's own total that a user has renamed at another server. */
+export function withoutOwnCopy(parts: GCounter, owner: PlainOwner | undefined): GCounter {
+  if (owner === undefined || !parts.has(owner.source)) return parts;
+  return new Map([...parts].filter(([name]) => name !== owner.source));
 }

@@ -224,6 +224,7 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
   overflow: refusing('overflow'),
   read_only: refusing('read_only'),
   removed: () => ({ ...refusing('removed')(), state: 'out' }),
+  same_node_id: refusing('same_node_id'),
   starting: () => ({ store: undefined }),
   timeout: () => ({
     store: usualStore(),

@@ -1,9 +1,10 @@
 /** Tests merges between standalone stores that all have the node id `node-1`. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { LOWER_BOUND } from '../../../../src/common/crdt/counter-state.ts';
 import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
 import { MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
-import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
+import { orRefusal, SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 async function storeWith(counts: Record<string, number>) {
   const sim = await SimDiskStore.begin(new MemoryFiles());
@@ -17,12 +18,30 @@ async function stateOf({ store }: SimDiskStore, key = 'k') {
   return { key, nodes: counter.nodes, source: store.sourceOf(counter) };
 }
 
-async function mergeInto(to: SimDiskStore, { key, nodes, source }: Awaited<ReturnType<typeof stateOf>>) {
-  return (await to.run(to.store.merge(key, nodes, source))).value;
-}
+type State = Awaited<ReturnType<typeof stateOf>>;
+
+/** Resolves with the value after the merge, or with the error code if the store refuses. */
+const mergeInto = (to: SimDiskStore, { key, nodes, source }: State) =>
+  to.run(orRefusal(to.store.merge(key, nodes, source).then(({ value }) => value)));
 
 const show = async (from: SimDiskStore, to: SimDiskStore, key = 'k') =>
   mergeInto(to, await stateOf(from, key));
+
+/** Returns a state with its plain total under the name of its source, as the refusal advises if nothing else helps. */
+const renamed = (state: State): State => ({
+  ...state,
+  nodes: new Map(
+    [...state.nodes].map(([name, total]) => [name === 'node-1' ? (state.source ?? name) : name, total]),
+  ),
+});
+
+/** Merges a counter, and follows the advice of a refusal. Resolves with the value. */
+async function showAsAdvised(from: SimDiskStore, to: SimDiskStore, key = 'k') {
+  const result = await show(from, to, key);
+  if (result !== 'same_node_id') return result;
+  const isReversed = (await show(to, from, key)) !== 'same_node_id';
+  return isReversed ? show(from, to, key) : mergeInto(to, renamed(await stateOf(from, key)));
+}
 
 async function restoredFrom(sim: SimDiskStore) {
   const files = new MemoryFiles();
@@ -40,26 +59,87 @@ const moves: Record<string, (sim: SimDiskStore) => Promise<SimDiskStore>> = {
   'a restore from its backup': restoredFrom,
 };
 
+test('a merge of a smaller total from another directory is refused and changes nothing, and the other direction gives the sum', async () => {
+  const [a, b] = [await storeWith({ k: 5 }), await storeWith({ k: 3 })];
+  expect([await show(b, a), a.nodes('k')]).toEqual(['same_node_id', { 'node-1': 5 }]);
+  expect([await show(a, b), await show(b, a)]).toEqual([8, 8]);
+});
+
 test.each([
   [5, 3],
   [3, 5],
   [4, 4],
-])('two stores that have counted %i and %i both get the sum, however often they merge', async (ofA, ofB) => {
-  const [a, b] = [await storeWith({ k: ofA }), await storeWith({ k: ofB })];
-  for (let round = 0; round < 3; round++) expect([await show(b, a), await show(a, b)]).toEqual([8, 8]);
-  expect([a.replicaId, b.replicaId]).toEqual(['node-1', 'node-1']);
+])(
+  'two stores that have counted %i and %i get the sum by following the refusals, and keep it after restarts',
+  async (ofA, ofB) => {
+    for (const isAFirst of [true, false]) {
+      let [a, b] = [await storeWith({ k: ofA, l: ofB }), await storeWith({ k: ofB, l: ofA })];
+      if (!isAFirst) [a, b] = [b, a];
+      for (const key of ['k', 'l']) expect(await showAsAdvised(b, a, key)).toBe(8);
+      [a, b] = [
+        await SimDiskStore.begin(a.files.crash(nothing)),
+        await SimDiskStore.begin(b.files.crash(nothing)),
+      ];
+      for (const key of ['k', 'l']) expect([await show(a, b, key), await show(b, a, key)]).toEqual([8, 8]);
+    }
+  },
+);
+
+test('if two stores with equal totals merge the earlier state of each other, exactly one of them accepts', async () => {
+  const [a, b] = [await storeWith({ k: 4 }), await storeWith({ k: 4 })];
+  const [ofA, ofB] = [await stateOf(a), await stateOf(b)];
+  for (let round = 0; round < 2; round++)
+    expect(new Set([await mergeInto(a, ofB), await mergeInto(b, ofA)])).toEqual(new Set([8, 'same_node_id']));
+});
+
+test('a store that has moved its equal total does not move it again when the other total grows', async () => {
+  const [one, two] = [await storeWith({ k: 4 }), await storeWith({ k: 4 })];
+  const [moved, other] = (await show(one, two)) === 8 ? [two, one] : [one, two];
+  await show(other, moved);
+  await other.run(other.add('k'));
+  expect(await show(other, await SimDiskStore.begin(moved.files.crash(nothing)))).toBe(9);
+});
+
+test('equal totals are refused in both directions if they come with a lower bound', async () => {
+  const [a, b] = [await storeWith({ k: 4 }), await storeWith({ k: 4 })];
+  const bounded = (state: State) => ({ ...state, nodes: new Map(state.nodes).set(LOWER_BOUND, 100) });
+  expect(await mergeInto(a, bounded(await stateOf(b)))).toBe('same_node_id');
+  expect(await mergeInto(b, bounded(await stateOf(a)))).toBe('same_node_id');
 });
 
 test.each(Object.entries(moves))(
-  'after %s, a store still adds the total of another store, and accepts its own earlier state without adding it',
+  'after %s, a store accepts its own earlier state, and gets the sum with a smaller, equal or larger total',
   async (_, move) => {
-    const original = await storeWith({ k: 5 });
-    const earlier = await stateOf(original);
-    const a = await move(await move(original));
-    const b = await storeWith({ k: 3 });
-    expect([await mergeInto(a, earlier), await show(b, a), await show(a, b)]).toEqual([5, 8, 8]);
+    for (const ofB of [3, 5, 7]) {
+      const original = await storeWith({ k: 4 });
+      const earlier = await stateOf(original);
+      await original.run(original.add('k'));
+      const a = await move(await move(original));
+      const b = await storeWith({ k: ofB });
+      expect(await mergeInto(a, earlier)).toBe(5);
+      for (let round = 0; round < 2; round++)
+        expect([await showAsAdvised(b, a), await showAsAdvised(a, b)]).toEqual([5 + ofB, 5 + ofB]);
+    }
   },
 );
+
+test('once a total has been renamed, its growth is refused under the old name instead of counting twice', async () => {
+  const [a, b] = [await storeWith({ k: 5 }), await storeWith({ k: 3 })];
+  expect(await mergeInto(a, renamed(await stateOf(b)))).toBe(8);
+  expect([await show(a, b), await showAsAdvised(a, b)]).toEqual(['same_node_id', 8]);
+  await b.run(b.add('k', 10));
+  const onlyPlain = { ...(await stateOf(b)), nodes: new Map([['node-1', 13]]) };
+  expect([await mergeInto(a, onlyPlain), await showAsAdvised(b, a)]).toEqual(['same_node_id', 18]);
+});
+
+test('a total that has been merged with its source does not count again when it comes without one, as in an export', async () => {
+  const all: Record<string, number>[] = [{}, { other: 1 }, { k: 3 }];
+  for (const counts of all) {
+    const [a, b] = [await storeWith({ k: 5 }), await storeWith(counts)];
+    const sum = await show(a, b);
+    expect([sum, await b.run(b.merge('k', { 'node-1': 5 }))]).toEqual([5 + (counts['k'] ?? 0), sum]);
+  }
+});
 
 test('a restored store catches up with a later state of its original without counting twice', async () => {
   const original = await storeWith({ k: 5 });
@@ -68,80 +148,86 @@ test('a restored store catches up with a later state of its original without cou
   expect(await show(original, restored)).toBe(7);
 });
 
-test('a new disk takes the saved state of a lost disk under the old name, also twice, and counts on top of it', async () => {
-  const saved = await stateOf(await storeWith({ k: 5 }));
-  const a = await storeWith({});
-  expect([await mergeInto(a, saved), await mergeInto(a, saved), a.nodes('k')]).toEqual([
-    5,
-    5,
-    { 'node-1': 5 },
-  ]);
-  expect([await a.run(a.add('k')), await mergeInto(a, saved)]).toEqual([6, 6]);
-});
-
-test('a new disk that has already counted adds the saved state of a lost disk to its own count', async () => {
-  const saved = await stateOf(await storeWith({ k: 1 }));
-  const a = await storeWith({ k: 2 });
-  expect([await mergeInto(a, saved), await mergeInto(a, saved)]).toEqual([3, 3]);
-});
-
-test('an empty store that collects the counts of two stores gets their sum', async () => {
-  const [a, b, collector] = [await storeWith({ k: 5 }), await storeWith({ k: 3 }), await storeWith({})];
-  expect([await show(a, collector), await show(b, collector), await show(collector, a)]).toEqual([5, 8, 8]);
-});
-
-test('a total under another node id keeps its name', async () => {
-  const a = await storeWith({ k: 5 });
-  const b = await SimDiskStore.begin(new MemoryFiles(), { nodeId: 'node-2' });
-  await b.run(b.add('k', 3));
-  await show(b, a);
-  await show(a, b);
-  const both = { 'node-1': 5, 'node-2': 3 };
-  expect([a.nodes('k'), b.nodes('k')]).toEqual([both, both]);
-});
-
 test.each(Object.entries(moves))(
-  'after %s, a total that was first merged without a source is not added again when it comes with one',
+  'a copy keeps accepting the growing total of another store for a counter that it has never counted, also after %s',
   async (_, move) => {
-    const [first, b] = [await storeWith({ k: 3, other: 1 }), await storeWith({ k: 5, other: 1 })];
-    expect(await show(first, b)).toBe(8);
-    expect(await first.run(first.merge('k', { 'node-1': 5 }))).toBe(8);
-    const a = await move(first);
-    expect([await show(b, a), await show(b, a, 'other')]).toEqual([8, 2]);
-    expect((await stateOf(a)).source).toBeUndefined();
+    const [copy, b] = [await restoredFrom(await storeWith({ other: 1 })), await storeWith({ k: 3 })];
+    await show(b, copy);
+    await b.run(b.add('k'));
+    expect(await show(b, await move(copy))).toBe(4);
   },
 );
 
-test('any sequence of increments, merges, restarts and moves among three stores ends with the exact sums', async () => {
-  const store = fc.constantFrom(0 as const, 1 as const, 2 as const);
+test('a new disk takes the saved states of a lost disk in any order, and counts on top of them', async () => {
+  const lost = await storeWith({ k: 4 });
+  const earlier = await stateOf(lost);
+  await lost.run(lost.add('k'));
+  const a = await storeWith({});
+  expect([await show(lost, a), await mergeInto(a, earlier), a.nodes('k')]).toEqual([5, 5, { 'node-1': 5 }]);
+  expect([await a.run(a.add('k')), await show(lost, a)]).toEqual([6, 6]);
+});
+
+test('a new disk that has already counted adds a larger saved state of a lost disk to its own count', async () => {
+  const saved = await stateOf(await storeWith({ k: 5 }));
+  const a = await storeWith({ k: 2 });
+  expect([await mergeInto(a, saved), await mergeInto(a, saved)]).toEqual([7, 7]);
+});
+
+test.each([
+  [5, 3],
+  [3, 5],
+])('an empty store that collects %i and then %i from two stores gets their sum', async (ofA, ofB) => {
+  const [a, b, collector] = [await storeWith({ k: ofA }), await storeWith({ k: ofB }), await storeWith({})];
+  expect([await show(a, collector), await show(b, collector), await showAsAdvised(b, collector)]).toEqual([
+    ofA,
+    'same_node_id',
+    8,
+  ]);
+});
+
+test('a store that was filled from an export refuses to hide a smaller total of another store', async () => {
+  const [a, b] = [await storeWith({}), await storeWith({ k: 3 })];
+  await a.run(a.merge('k', { 'node-1': 5 }));
+  expect([await show(b, a), await showAsAdvised(b, a)]).toEqual(['same_node_id', 8]);
+});
+
+test('a total under another node id keeps its name, and is never refused', async () => {
+  const a = await storeWith({ k: 5 });
+  const b = await SimDiskStore.begin(new MemoryFiles(), { nodeId: 'node-2' });
+  await b.run(b.add('k', 3));
+  const earlier = await stateOf(a);
+  await a.run(a.add('k'));
+  expect([await show(b, a), await show(a, b), await mergeInto(b, earlier)]).toEqual([9, 9, 9]);
+  expect(b.nodes('k')).toEqual({ 'node-1': 6, 'node-2': 3 });
+});
+
+test('two stores that count, restart and merge as advised in any order end with the exact sums', async () => {
+  const at = fc.constantFrom(0 as const, 1 as const);
   const key = fc.constantFrom('k' as const, 'l' as const);
   const step = fc.oneof(
-    fc.record({ at: store, key, amount: fc.integer({ min: 1, max: 3 }) }),
-    fc.record({ at: store, key, from: store }),
-    fc.record({ at: store, move: fc.constantFrom(...Object.values(moves)) }),
+    fc.record({ at, key, amount: fc.integer({ min: 1, max: 2 }) }),
+    fc.record({ at, key }),
+    fc.record({ at }),
   );
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 20, size: 'max' }), async (steps) => {
-      const stores: [SimDiskStore, SimDiskStore, SimDiskStore] = [
-        await storeWith({ k: 1 }),
-        await storeWith({ l: 1 }),
-        await storeWith({ k: 2 }),
-      ];
-      const sums = { k: 3, l: 1 };
+      const stores: [SimDiskStore, SimDiskStore] = [await storeWith({}), await storeWith({})];
+      const sums = { k: 0, l: 0 };
       for (const each of steps) {
-        const sim = stores[each.at];
-        if ('move' in each) stores[each.at] = await each.move(sim);
-        else if ('from' in each) await show(stores[each.from], sim, each.key);
-        else {
+        const [sim, other] = [stores[each.at], stores[each.at === 0 ? 1 : 0]];
+        if ('amount' in each) {
           await sim.run(sim.add(each.key, each.amount));
           sums[each.key] += each.amount;
-        }
+        } else if ('key' in each) await showAsAdvised(other, sim, each.key);
+        else stores[each.at] = await SimDiskStore.begin(sim.files.crash(nothing));
       }
-      for (const name of ['k', 'l'] as const) {
-        for (const from of stores) for (const to of stores) await show(from, to, name);
-        expect(stores.map((sim) => sim.value(name))).toEqual(stores.map(() => sums[name]));
-      }
+      const [a, b] = stores;
+      for (const name of ['k', 'l'] as const)
+        expect([await showAsAdvised(a, b, name), await showAsAdvised(b, a, name)]).toEqual([
+          sums[name],
+          sums[name],
+        ]);
     }),
-    { numRuns: 40, seed: 1 },
+    { numRuns: 60, seed: 1 },
   );
 });
