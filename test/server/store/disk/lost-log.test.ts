@@ -8,8 +8,10 @@ import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 const LOG = 'counters-000001.log';
 
 /** Starts a store whose counter `n` has the value 1, and whose next snapshot is at least half a second away. */
-async function begin(files = new MemoryFiles(), mayBeReplaced = false) {
-  const sim = await SimDiskStore.begin(files, { mayBeReplaced });
+async function begin() {
+  const files = new MemoryFiles();
+  // The line that names a rescued file links to the guide for a replaced directory.
+  const sim = await SimDiskStore.begin(files, { mayBeReplaced: true });
   await sim.run(sim.add('n'));
   return { sim, files };
 }
@@ -83,7 +85,7 @@ test('if a complete copy takes the place of the open log, the store continues in
 test('if a longer log of another server overwrites the open log, the next increment finds the directory replaced', async () => {
   const other = await begin();
   for (let n = 0; n < 5; n++) await other.sim.run(other.sim.add('other'));
-  const { sim, files } = await begin(new MemoryFiles(), true);
+  const { sim, files } = await begin();
   files.put(LOG, other.files.bytes(LOG));
   expect(await sim.run(sim.add('n'))).toBe('unknown_outcome');
   await sim.pass(10);
