@@ -10,8 +10,10 @@ import { stderrLog, systemClock } from '../../common/runtime/system.ts';
 import { fileText } from '../../common/runtime/file-text.ts';
 import { type ConversationOptions, isReply } from '../replay/conversation.ts';
 import { isService } from '../hosts/addresses.ts';
+import { toJson } from '../hosts/node-lines.ts';
 import { processHosts } from '../hosts/process-host.ts';
 import { temporaryFolder } from '../hosts/files.ts';
+import { describeMismatch, firstMismatch } from '../replay/mismatch.ts';
 import { record } from '../replay/record.ts';
 import {
   type Difference,
@@ -24,7 +26,7 @@ import {
 import { splitNodeArguments, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import { helpOf, parseOptions, Settings } from '../../common/cli/settings.ts';
-import { commandLine, shownInFull } from '../run/words.ts';
+import { commandLine, FULL_LENGTH, shownInFull } from '../run/words.ts';
 import { programFrom } from './program.ts';
 import { helpFlag, printHelp } from './run-options.ts';
 import { unlessStopped } from './test-command.ts';
@@ -143,6 +145,18 @@ function print(file: string, { line, expected, actual }: Difference): void {
   for (const message of expected.slice(0, EXPECTED_SHOWN)) console.log(`  expected ${shownInFull(message)}`);
   if (expected.length > EXPECTED_SHOWN) console.log(`  and ${expected.length - EXPECTED_SHOWN} more`);
   console.log(`  received ${typeof actual === 'string' ? actual : shownInFull(actual)}`);
+  if (typeof actual !== 'string') printHiddenDifference(expected, actual);
+}
+
+/** A long message is printed without its middle, which may be just where it differs, so this points out the place. */
+function printHiddenDifference(expected: readonly Message[], actual: Message): void {
+  const meant = expected.find(
+    ({ dest, body }) => dest === actual.dest && body['type'] === actual.body['type'],
+  );
+  if (meant === undefined || [meant, actual].every((message) => toJson(message).length <= FULL_LENGTH))
+    return;
+  const mismatch = firstMismatch(meant.body, actual.body);
+  if (mismatch !== undefined) console.log(`  first difference at ${describeMismatch(mismatch)}`);
 }
 
 /**

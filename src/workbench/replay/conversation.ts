@@ -5,12 +5,11 @@
  * node still owes a reply, and whether a message is only a retry or an error caused by one of the node's timers. This
  * keeps the result of a replay independent of the speed of the machine.
  */
-import { isDeepStrictEqual } from 'node:util';
 import { type Message, isMessageId } from '../../common/message.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
-import { isObject } from '../../common/runtime/json.ts';
 import type { Host, StartHost } from '../hosts/host.ts';
 import { MESSAGES_PER_MESSAGE, UNPROMPTED_MESSAGES } from '../run/nodes.ts';
+import { firstMismatch } from './mismatch.ts';
 
 /** How to start a node, and how long to wait for each message from it. */
 export interface ConversationOptions {
@@ -203,12 +202,5 @@ export function matches(expected: Message, actual: Message): boolean {
   const { src, dest, body } = actual;
   if (src !== expected.src || dest !== expected.dest) return false;
   if (isMessageId(expected.body['msg_id']) !== isMessageId(body['msg_id'])) return false;
-  return fits({ ...expected.body, msg_id: undefined }, { ...body, msg_id: undefined });
-}
-
-function fits(expected: unknown, actual: unknown): boolean {
-  if (expected === '*') return true;
-  if (!isObject(expected) || !isObject(actual)) return isDeepStrictEqual(expected, actual);
-  const keys = new Set([...Object.keys(expected), ...Object.keys(actual)]);
-  return [...keys].every((key) => fits(expected[key], actual[key]));
+  return firstMismatch(expected.body, body) === undefined;
 }

@@ -103,6 +103,33 @@ test('a difference shows only a short piece of a long message', async () => {
   expect(stdout).toMatch(/"value":"x{1,200}…x{1,200}"/);
 });
 
+const NUMBERS = Array.from({ length: 1000 }, (_, index) => index);
+
+test.each([
+  ['a list', NUMBERS, NUMBERS.with(500, -1), 'body.echo.value[500]: expected -1, received 500'],
+  [
+    'a text',
+    `${'x'.repeat(999)}a${'x'.repeat(999)}`,
+    `${'x'.repeat(999)}b${'x'.repeat(999)}`,
+    `body.echo.value: expected …${'x'.repeat(10)}b${'x'.repeat(18)}…, received …${'x'.repeat(10)}a${'x'.repeat(18)}…`,
+  ],
+])(
+  'replay shows a difference in the middle of %s that is too long to print',
+  async (_, sent, value, shown) => {
+    // The wildcard, the msg_id and the order of the fields are not differences.
+    const body = { msg_id: 1, type: 'init_ok', in_reply_to: 1, id: '*', echo: { value } };
+    const reply = { type: 'init_ok', in_reply_to: 1, msg_id: 2, id: 7, echo: { value: sent } };
+    const file = join(workbenches.path, 'middle.jsonl');
+    const init = { src: 'c1', dest: 'n1', body: { type: 'init', msg_id: 1, node_id: 'n1' } };
+    writeFileSync(file, `${JSON.stringify(init)}\n${JSON.stringify({ src: 'n1', dest: 'c1', body })}`);
+    const line = JSON.stringify({ src: 'n1', dest: 'c1', body: reply });
+    const node = workbenches.program('middle', `read init; echo '${line}'; cat > /dev/null`);
+    const { status, stdout } = await workbenches.run(['replay', file, '--bin', node]);
+    expect(status).toBe(1);
+    expect(stdout).toContain(`\n  first difference at ${shown}\n`);
+  },
+);
+
 test('the first difference from the fixture is printed with its line number', async () => {
   const changed = join(workbenches.path, 'changed.jsonl');
   writeFileSync(changed, readFileSync(fixture('challenge.jsonl'), 'utf8').replace('1234', '1235'));
