@@ -1,8 +1,9 @@
 /** Tests secrets and certificates that come from pipes, which the server reads once, at its start. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { closeSync, constants, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
+import { bytesOf } from '../../../src/common/cli/file-or-pipe.ts';
 import { serverOptionsFrom } from '../../../src/server/commands/server-options.ts';
 import { atEnd, endAll, Program, run, temporaryDirectory } from '../../support/process/program.ts';
 import { ServerProcess } from '../../support/process/server-process.ts';
@@ -180,6 +181,19 @@ test('a server takes its token from a stdin that is a socket, which Node.js give
   await server.serving();
   expect(await reload(server)).toEqual([keeps(SECRETS, '--token-file')]);
   expect(await accepted(server)).toEqual([FIRST]);
+});
+
+test('a secret is read from a non-blocking pipe whose writer is slow', () => {
+  const folder = new Folder();
+  folder.shell('mkfifo pipe');
+  const reader = openSync(join(folder.path, 'pipe'), constants.O_RDONLY | constants.O_NONBLOCK);
+  atEnd(() => closeSync(reader));
+  const writer = openSync(join(folder.path, 'pipe'), 'w');
+  spawn('sh', ['-c', 'sleep 0.2; printf one; sleep 0.1; printf two'], {
+    stdio: ['ignore', writer, 'ignore'],
+  });
+  closeSync(writer);
+  expect(String(bytesOf(`/dev/fd/${reader}`))).toBe('onetwo');
 });
 
 test('one pipe can deliver both a certificate and its key', async () => {
