@@ -140,7 +140,7 @@ const isPrivate = ({ tokens, isPublic = false }: Access): boolean => tokens !== 
  */
 function readGrantOf(access: Access, request: IncomingMessage, query: string): Grant {
   if (!isPrivate(access)) return 'everything';
-  const isAnonymous = request.headers.authorization === undefined && tokenIn(query) === '';
+  const isAnonymous = bearerOf(request.headers) === '' && tokenIn(query) === '';
   return isAnonymous ? NOTHING : grantOf(access, request, query);
 }
 

@@ -172,7 +172,7 @@ export class RemoteServer {
         const { status, headers } = response;
         const answer = status === 200 ? decoded(response, decode) : undefined;
         if (answer !== undefined) return answer;
-        this.waitsFor = `${url.host} ${explained(response)}`;
+        this.waitsFor = `${url.host} ${explained(response, this.#options.token !== undefined)}`;
         const isRemoved = decoded(response, Coded)?.error.code === 'removed';
         if (isRemoved || ![408, 429, 502, 503, 504].includes(status)) throw new Error(this.waitsFor);
         if (status === 429) timeoutMs = RETRY_TIMEOUT_MS.busy;
@@ -210,8 +210,11 @@ function decoded<T>(response: HttpResponse, decode: (json: unknown) => T): T | u
 }
 
 /** Describes an unexpected response and what to do about it. The caller puts the server's host name before the text. */
-function explained(response: HttpResponse): string {
+function explained(response: HttpResponse, hasToken: boolean): string {
   const { status, headers } = response;
+  // The server's own message is about headers and its flags, which do not help the user of a command.
+  if (status === 401 && !hasToken)
+    return 'answers 401 because it requires a token: pass its main token with --token-file';
   const message = decoded(response, Refusal)?.error.message;
   const answer = `answers ${status}${message === undefined ? '' : ` (${message})`}`;
   if (status === 401 || status === 403) return `${answer}: pass the server's main token with --token-file`;

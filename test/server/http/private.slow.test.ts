@@ -1,10 +1,10 @@
 /** Tests a private server: a client without a token for a counter can learn neither its key nor its value. */
 import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { routes } from '../../../src/server/http/routes.ts';
 import { errorOf } from '../../support/http/api-error.ts';
-import { temporaryDirectory } from '../../support/process/program.ts';
+import { run, temporaryDirectory } from '../../support/process/program.ts';
 import { type HttpResponse, startServer, unserved } from '../../support/process/server-process.ts';
 
 const FULL = 'the-token-of-the-server';
@@ -97,6 +97,23 @@ describe('on a private server, without a token', () => {
     expect((await server.get('/badge/readme%2Fa.svg')).status).toBe(200);
     expect((await server.get('/counter/readme%2Fa')).status).toBe(200);
   });
+
+  test('export without a token gives one remedy if the server requires a token', async () => {
+    const args = ['export', '--url', `http://127.0.0.1:${server.port}`, '--format', 'csv'];
+    expect(await run(resolve('bin/g-counter-server'), args)).toMatchObject({
+      status: 1,
+      stderr: `g-counter-server: 127.0.0.1:${server.port} answers 401 because it requires a token: pass its main token with --token-file; the output is incomplete\n`,
+    });
+  });
+
+  test.each(['', 'Bearer', 'Basic dTpw'])(
+    'a private server treats a read with the Authorization header %j like a read without a token',
+    async (authorization) => {
+      expect((await server.get('/counter/readme%2Fa', { authorization })).status).toBe(200);
+      const answer = await server.get('/counter/signups', { authorization });
+      expect([answer.status, answer.body]).toEqual([401, expect.stringContaining('--public')]);
+    },
+  );
 
   test('for a caller without a token on a private server, /health and the HTML page are still served', async () => {
     expect([(await server.get('/health')).status, (await server.get('/')).status]).toEqual([200, 200]);
