@@ -109,6 +109,11 @@ interface ErrorPattern {
 const MESSAGE_PATTERNS: readonly ErrorPattern[] = [
   { pattern: /invalid auth token|revision of auth store is old|revision in header is old/, code: 'expired' },
   { pattern: /user name is empty/, code: 'expired', remedy: 'see --etcd-user-file' },
+  {
+    pattern: /authentication failed, invalid user/,
+    code: 'unauthenticated',
+    remedy: 'changing a password from a pipe or ETCD_USER needs a restart; see --etcd-user-file',
+  },
   { pattern: /authentication failed/, code: 'unauthenticated', remedy: 'see --etcd-user-file' },
   {
     pattern: /permission denied/,

@@ -73,3 +73,11 @@ test('a read is only serializable if the caller asks for that, because such a re
     await errorAt(address, 60_000, { ...PUT, success: [range] });
   expect(bodies.map((body) => body.includes('"serializable":true'))).toEqual([false, true]);
 });
+
+test('the error for a wrong password says that a password from a pipe needs a restart', async () => {
+  const error = await errorAfter(fault(3, 'etcdserver: authentication failed, invalid user ID or password'));
+  expect([error.code, error.message]).toEqual([
+    'unauthenticated',
+    expect.stringMatching(/pipe.* needs a restart/),
+  ]);
+});
