@@ -128,7 +128,7 @@ async function tightLimits(send: Send, keys: Keyspace): Promise<Finding[]> {
 /**
  * The kinds of keys whose folders a server lists completely, and in which another store's keys would therefore do harm.
  */
-const LISTED = ['seq', 'created', 'live', 'slot', 'holder', 'retired'] as const;
+const LISTED = ['seq', 'created', 'live', 'slot', 'holder'] as const;
 
 /**
  * Checks whether another store lies inside one of this store's folders, such as `likes/created` inside `likes`, or the
