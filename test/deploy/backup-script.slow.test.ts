@@ -88,7 +88,7 @@ describe.skipIf(!hasCurl)(`a successful run of the backup script${skipped}`, () 
     expect(await valuesIn(backupOf(job))).toEqual({});
   });
 
-  test.each(['127.0.0.1', 'localhost', 'LOCALHOST', '127.1'])(
+  test.each(['127.0.0.1', 'localhost', 'LOCALHOST', '127.1', 'u:p@127.0.0.1'])(
     'the backup script does not use a proxy for %s',
     async (host) => {
       const job = new BackupJob(`http://${host}:${server.port}`);
