@@ -10,6 +10,7 @@ import { helpOf, Settings, type ValuesOf } from '../../../common/cli/settings.ts
 import { didYouMean } from '../../../common/runtime/near-miss.ts';
 import { allHealthy, checks, knowEachOther } from './checks.ts';
 import { Cluster } from './cluster.ts';
+import { AUTH_COMMANDS } from './auth.ts';
 import { Containers, findCompose } from './containers.ts';
 import { type Deployment, Failure, PORTS } from './deployment.ts';
 import { Narrator } from './narrator.ts';
@@ -17,8 +18,6 @@ import { Processes } from './processes.ts';
 
 const DIST = dirname(resolve(process.argv[1] ?? ''));
 const MAX_PORT = 65_535;
-/** A shell function that prints the header for curl's stdin, because other users can see the arguments of a process. */
-const AUTH = "auth() { sed -n 's/^[^# ]/Authorization: Bearer &/p' deploy/secrets/token; }";
 
 const tests = [...checks].map(([name, { summary }]) => `  ${name.padEnd(26)} ${summary}`);
 
@@ -133,7 +132,7 @@ async function start(cluster: Cluster): Promise<string> {
   narrator.step('increment on one server and read from another, or open their URLs in a browser:');
   const hasToken = deployment.token() !== undefined;
   const curl = hasToken ? "auth | curl -H @- --noproxy '*'" : 'curl';
-  if (hasToken) narrator.command(AUTH);
+  if (hasToken) for (const command of AUTH_COMMANDS) narrator.command(command);
   narrator.command(`${curl} -X POST ${servers[0].url}/increment`);
   narrator.command(`${curl} ${servers[2].url}/count`);
   if (hasToken) narrator.step('in a browser, enter the token from deploy/secrets/token');
