@@ -23,24 +23,34 @@ const CHECK_CHARS = 100_000;
 /** Thrown if a program cannot be judged because its output has passed a limit. The message names the limit. */
 export class OutputLimitError extends Error {}
 
+interface LimitedOutput {
+  /** Takes a complete line. */
+  readonly receive: (line: string) => void;
+  /** Takes the length that a line has reached so far, because its newline may never come. */
+  readonly checkLength: (chars: number) => void;
+}
+
 /**
- * Returns a function that passes the lines of one process to `onLine`. When a limit is passed, that function calls
+ * Returns an object that passes the lines of one process to `onLine`. When a limit is passed, that object calls
  * `onOverLimit` with a text that names the limit, and ignores all further lines.
  */
 export function withinLimits(
   onLine: (line: string) => void,
   onOverLimit: (text: string) => void,
-): (line: string) => void {
+): LimitedOutput {
   let uncheckedChars = 0;
   let isOver = false;
   const end = (text: string): void => {
     isOver = true;
     onOverLimit(text);
   };
-  return (line) => {
+  const checkLength = (chars: number): void => {
+    if (!isOver && chars > MAX_OUTPUT_LINE_CHARS)
+      end(`wrote a line that is longer than the limit of ${MAX_OUTPUT_LINE_CHARS} characters`);
+  };
+  const receive = (line: string): void => {
+    checkLength(line.length);
     if (isOver) return;
-    if (line.length > MAX_OUTPUT_LINE_CHARS)
-      return end(`wrote a line that is longer than the limit of ${MAX_OUTPUT_LINE_CHARS} characters`);
     onLine(line);
     uncheckedChars += line.length;
     if (uncheckedChars < CHECK_CHARS) return;
@@ -51,6 +61,7 @@ export function withinLimits(
       `took the total output past the limit of ${mib} MiB in memory; send less, or raise --max-old-space-size in NODE_OPTIONS`,
     );
   };
+  return { receive, checkLength };
 }
 
 function isHeapFull(): boolean {

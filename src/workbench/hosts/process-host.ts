@@ -87,11 +87,14 @@ export function processHosts(options: ProcessHostOptions): StartProcess {
     };
     child.once('close', reportEnd);
     child.once('exit', () => systemClock.after(LAST_OUTPUT_MS, reportEnd));
-    const receive = withinLimits((line) => receiveLine(line, events), events.onOverLimit);
+    const { receive, checkLength } = withinLimits((line) => receiveLine(line, events), events.onOverLimit);
     // Ignore output after a kill, because the node may have been in the middle of a line.
     readLines(stdout, (line) => killed || receive(line), ignore);
     const unfinished = new UnfinishedLine();
-    stdout.on('data', (text) => unfinished.append(String(text)));
+    stdout.on('data', (text) => {
+      unfinished.append(String(text));
+      if (!killed) checkLength(unfinished.chars);
+    });
     if (child.stderr !== null) {
       const copy = (line: string): void => {
         onStderr?.(nodeId, line);
@@ -168,15 +171,17 @@ const START_CHARS = 100;
 
 /** Tracks the output since the last newline, to diagnose programs that forget to end their messages with one. */
 class UnfinishedLine {
+  chars = 0;
   #bytes = 0;
   #start = '';
   #beganMs = 0;
 
   append(text: string): void {
     const end = text.lastIndexOf('\n');
-    if (end !== -1) [this.#bytes, this.#start] = [0, ''];
+    if (end !== -1) [this.chars, this.#bytes, this.#start] = [0, 0, ''];
     const rest = text.slice(end + 1);
     if (rest !== '' && this.#bytes === 0) this.#beganMs = systemClock.nowMs();
+    this.chars += rest.length;
     this.#bytes += Buffer.byteLength(rest);
     if (this.#start.length < START_CHARS) this.#start += rest.slice(0, START_CHARS - this.#start.length);
   }

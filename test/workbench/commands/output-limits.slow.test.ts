@@ -33,6 +33,11 @@ const TEST = ['test', '-w', 'echo', '--node-count', '1', '--rate', '20', '--time
 describe.each([
   ['a line that is too long', `reply.echo = 'x'.repeat(4e6)`, 'longer than the limit of 4000000 characters'],
   [
+    'a line that is too long and has no newline',
+    `return process.stdout.write('x'.repeat(4e6 + 1))`,
+    'longer than the limit of 4000000 characters',
+  ],
+  [
     'more than fits into memory',
     `for (let n = 0; n < 30; n++) send('lin-tso', { type: 'ts', all: Array(1e5).fill({}) })`,
     'past the limit of \\d+ MiB in memory',
