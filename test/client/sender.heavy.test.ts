@@ -65,8 +65,10 @@ const INCONCLUSIVE: readonly (readonly Fate[])[] = [
 ];
 
 const SERVER_ERRORS = Object.entries(errors).map(([code, [status]]): Refusal => ({ status, code }));
-/** The conflicts that an increment can cause. The server's other errors with status 409 concern its peers. */
-const CONFLICTS = SERVER_ERRORS.filter(({ status, code = '' }) => status === 409 && !code.includes('peer'));
+/** The conflicts that an increment can cause. The server's other errors with status 409 concern peers and merges. */
+const CONFLICTS = SERVER_ERRORS.filter(
+  ({ status, code = '' }) => status === 409 && !/peer|same_node_id/.test(code),
+);
 /** A server only sends these errors after it has looked up the idempotency key and has found no earlier attempt. */
 const isAfterLookup = (error: Refusal): boolean => CONFLICTS.includes(error) || error.code === 'removed';
 

@@ -57,7 +57,7 @@ import type { Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
 import { DirectoryError, LostLogError } from './directory-check.ts';
 import { GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
-import { isSourceOf, judgeMerge, plainOwnerOf, shortHash, withoutOwnCopy } from './plain-totals.ts';
+import { isSourceOf, judgeMerge, plainOwnerOf, shortHash, withOwnName } from './plain-totals.ts';
 import { recover, type Recovered } from './recovery.ts';
 import { Rescue } from './rescue.ts';
 import { SNAPSHOT_TEMPORARY } from './snapshot.ts';
@@ -340,7 +340,7 @@ export class DiskStore implements Store {
     const owner = this.#plainOwner;
     const held = nodesOf(this, this.#groupCommit.stateOf(key) ?? zero);
     const next = judgeMerge(this.#identity, owner, { key, parts: shown, source, held });
-    const parts = withoutOwnCopy(shown, owner);
+    const parts = withOwnName(this.#identity, owner, key, shown);
     if (parts.has(LOWER_BOUND) && otherMembers?.exist) return this.#mergeInCluster(key, parts, otherMembers);
     const isTakingOver = isSourceOf(nodeId, source) && this.#isPlainIdUnused();
     let state = this.#merge(key, parts, this.#options.limits.maxNodes, isTakingOver ? source : undefined);

@@ -17,7 +17,7 @@
  */
 import { hash } from 'node:crypto';
 import { LOWER_BOUND } from '../../../common/crdt/counter-state.ts';
-import type { GCounter } from '../../../common/crdt/g-counter.ts';
+import { type GCounter, merge } from '../../../common/crdt/g-counter.ts';
 import type { Identity, PlainOwner } from '../../../common/crdt/replica-id.ts';
 import { ApiError } from '../api-error.ts';
 
@@ -52,7 +52,7 @@ interface Merge {
  * Says what has to follow a merge, or throws an ApiError if the merge would hide a total under the plain node id.
  *
  * - `move`: Both totals are equal, and the store has to move its own to a random replica id.
- * - `note`: The merge brings another directory's total into a copy, which must not take that total for its original's.
+ * - `note`: The merge raises the total of a copy, which then cannot be sure that the total is its original's.
  */
 export function judgeMerge(
   { nodeId, plainOwner: original }: Identity,
@@ -61,11 +61,12 @@ export function judgeMerge(
 ): 'move' | 'note' | undefined {
   const [theirs = 0, ours = 0] = [parts.get(nodeId), held.get(nodeId)];
   if (theirs === 0 || (owner !== undefined && source === owner.source)) return undefined;
-  const accepted = ours === 0 && original !== undefined ? 'note' : undefined;
+  const accepted = theirs > ours && original !== undefined ? 'note' : undefined;
   if (!isSourceOf(nodeId, source)) return accepted;
   // Once a user has renamed one of the two totals, moving the other would count it twice.
-  const isRenamed = held.has(source) || (owner !== undefined && parts.has(owner.source));
-  if (isRenamed || theirs < ours) throw sameNodeId(nodeId, key, source);
+  if (held.has(source) || (owner !== undefined && parts.has(owner.source)))
+    throw renamedBefore(nodeId, key, source);
+  if (theirs < ours) throw sameNodeId(nodeId, key, source);
   if (ours === 0 || owner === undefined || owner.outgrown.has(key)) return accepted;
   if (original !== undefined) throw sameNodeId(nodeId, key, source);
   if (theirs > ours) return undefined;
@@ -74,17 +75,37 @@ export function judgeMerge(
   throw sameNodeId(nodeId, key, source);
 }
 
+const conflict = (nodeId: string, key: string): string =>
+  `two data directories have counted ${JSON.stringify(key)} as ${nodeId}, and one total would hide the other.`;
+
+const renaming = (nodeId: string, source: string): string =>
+  `rename ${JSON.stringify(nodeId)} to ${JSON.stringify(source)} in the "nodes" of this counter`;
+
+/** The choice that adds nothing comes first, because the other choices cannot be undone. */
 const sameNodeId = (nodeId: string, key: string, source: string): ApiError =>
   new ApiError(
     'same_node_id',
-    `two data directories have counted ${JSON.stringify(key)} as ${nodeId}, and one total would hide the other. ` +
-      "To get the sum, first merge this server's /counter/sync into the other server, and then merge that server's new response here. " +
-      `If that server is gone or refuses too, rename ${JSON.stringify(nodeId)} to ${JSON.stringify(source)} in "nodes". ` +
-      'If both totals are copies of the same counts, leave out "source"',
+    `${conflict(nodeId, key)} If both are states of the same server, or if the two were merged before a restore, leave out "source". ` +
+      "Otherwise, to get the sum, first merge this server's /counter/sync into the other server, and then merge that server's new response here. " +
+      `If that server is gone or refuses too, ${renaming(nodeId, source)}`,
   );
 
-/** Returns `parts` without the copy of this directory's own total that a user has renamed at another server. */
-export function withoutOwnCopy(parts: GCounter, owner: PlainOwner | undefined): GCounter {
-  if (owner === undefined || !parts.has(owner.source)) return parts;
-  return new Map([...parts].filter(([name]) => name !== owner.source));
+const renamedBefore = (nodeId: string, key: string, source: string): ApiError =>
+  new ApiError(
+    'same_node_id',
+    `${conflict(nodeId, key)} One of them has been renamed before, so to get the sum, ${renaming(nodeId, source)}`,
+  );
+
+/** Gives this directory's own total its plain name back, if a user has renamed that total at another server. */
+export function withOwnName(
+  { nodeId }: Identity,
+  owner: PlainOwner | undefined,
+  key: string,
+  parts: GCounter,
+): GCounter {
+  const own = owner && parts.get(owner.source);
+  if (owner === undefined || own === undefined) return parts;
+  const others = new Map([...parts].filter(([name]) => name !== owner.source));
+  // In an outgrown counter, the plain name holds another server's total, and ours is already under another name.
+  return owner.outgrown.has(key) ? others : merge(others, new Map([[nodeId, own]]));
 }

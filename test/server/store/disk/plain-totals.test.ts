@@ -141,6 +141,28 @@ test('a total that has been merged with its source does not count again when it 
   }
 });
 
+test("a restored store that has got another server's total through its original does not pass that total off as its own", async () => {
+  const [a, b] = [await storeWith({ k: 3 }), await storeWith({ k: 5 })];
+  const restored = await restoredFrom(a);
+  expect([await show(b, a), await show(a, restored), await show(restored, b)]).toEqual([8, 8, 8]);
+});
+
+test('a store that is restored to a time before a merge gets the sum again without the source, as the refusal says first', async () => {
+  const [a, b] = [await storeWith({ k: 3 }), await storeWith({ k: 5 })];
+  const restored = await restoredFrom(a);
+  expect([await show(b, a), await show(a, b), await show(b, restored)]).toEqual([8, 8, 'same_node_id']);
+  expect(await mergeInto(restored, { ...(await stateOf(b)), source: undefined })).toBe(8);
+  expect([await show(restored, b), await show(b, restored)]).toEqual([8, 8]);
+});
+
+test('a restored store gets its own later total back from a store that has renamed it', async () => {
+  const [a, b] = [await storeWith({ k: 1 }), await storeWith({ k: 5 })];
+  const restored = await restoredFrom(a);
+  await a.run(a.add('k', 2));
+  await mergeInto(b, renamed(await stateOf(a)));
+  expect(await mergeInto(restored, renamed(await stateOf(b)))).toBe(8);
+});
+
 test('a restored store catches up with a later state of its original without counting twice', async () => {
   const original = await storeWith({ k: 5 });
   const restored = await restoredFrom(original);
