@@ -180,7 +180,10 @@ function checkReader(grant: Grant, isFor: (permission: Permission) => boolean, w
   if (grant === 'everything' || grant.permissions.some((each) => each.action === 'read' && isFor(each)))
     return;
   if (grant === NOTHING) {
-    throw new ApiError('unauthorized', `${TOKEN_IS_MISSING}, unless the server is started with --public`);
+    throw new ApiError(
+      'unauthorized',
+      `${TOKEN_IS_MISSING} or a restricted token in ?token=, unless the server is started with --public`,
+    );
   }
   throw new ApiError('forbidden', `this token does not permit ${what}; see --tokens-file and --public`);
 }
