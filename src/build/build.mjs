@@ -48,6 +48,7 @@ const TEST_PROGRAMS = {
   'test/bench/etcd': 'test/bench/etcd.ts',
   'test/bench/client': 'test/bench/client.ts',
   'test/bench/mixed': 'test/bench/mixed.ts',
+  'test/bench/durable': 'test/bench/durable.ts',
   'test/bench/hostile': 'test/bench/hostile.ts',
   'test/bench/backup': 'test/bench/backup.ts',
   'test/bench/import': 'test/bench/import.ts',
