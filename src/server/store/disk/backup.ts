@@ -13,6 +13,7 @@ import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import type { Identity } from '../../../common/crdt/replica-id.ts';
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
 import { DecodeError, decodeJson, fields, integer } from '../../../common/runtime/decode.ts';
+import { encodingOf } from '../../../common/runtime/file-text.ts';
 import type { Files } from '../../../common/runtime/files.ts';
 import { excerpt, printable } from '../../../common/runtime/quoting.ts';
 import type { Counters } from '../counters.ts';
@@ -207,16 +208,16 @@ function asRestoreError(error: unknown): unknown {
  */
 async function* asServed(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const iterator = pieces[Symbol.asyncIterator]();
-  const { value: first, done } = await iterator.next();
-  if (done === true) throw new RestoreError('the backup is empty');
+  const first = await beginningOf(iterator);
+  if (first.length === 0) throw new RestoreError('the backup is empty');
   const all = followedBy(first, iterator);
   if (first.indexOf(GZIP) === 0) {
     // `pipeline` passes a read error on to the last stream, whose reader then throws it.
     yield* asServed(pipeline(all, createGunzip(), () => {}));
     return;
   }
-  const [, encoding] = MARKS.find(([mark]) => first.indexOf(mark) === 0) ?? [];
-  const decoder = encoding === undefined ? undefined : new TextDecoder(encoding);
+  const encoding = encodingOf(first, '');
+  const decoder = encoding === '' ? undefined : new TextDecoder(encoding);
   let isAtLineStart = true;
   for await (const piece of all) {
     const bytes = decoder === undefined ? piece : Buffer.from(decoder.decode(piece, { stream: true }));
@@ -239,11 +240,17 @@ async function* asServed(pieces: AsyncIterable<Buffer>): AsyncGenerator<Buffer> 
 }
 
 const GZIP = Buffer.from([0x1f, 0x8b]);
-const MARKS = [
-  [Buffer.from([0xff, 0xfe]), 'utf-16le'],
-  [Buffer.from([0xfe, 0xff]), 'utf-16be'],
-  [Buffer.from([0xef, 0xbb, 0xbf]), 'utf-8'],
-] as const;
+
+/** Reads pieces until they are long enough to show any byte order mark, because a pipe or gzip can yield a single byte. */
+async function beginningOf(pieces: AsyncIterator<Buffer>): Promise<Buffer> {
+  let bytes = Buffer.alloc(0);
+  while (bytes.length < 3) {
+    const next = await pieces.next();
+    if (next.done === true) break;
+    bytes = Buffer.concat([bytes, next.value]);
+  }
+  return bytes;
+}
 
 async function* followedBy(first: Buffer, rest: AsyncIterator<Buffer>): AsyncGenerator<Buffer> {
   yield first;

@@ -252,7 +252,7 @@ describe('restoring a file that was saved by another tool', async () => {
     ['gzip compression', gzipSync(backup)],
     ['UTF-16 encoding and gzip compression', gzipSync(inUtf16(`${crlf}\r\n`))],
   ])('all counters are restored from a backup with %s', async (_, bytes) => {
-    for (const length of [3, 7, 1000]) {
+    for (const length of [1, 2, 3, 7, 1000]) {
       const files = new MemoryFiles();
       await restoreBackup(inPieces(bytes, length), files);
       expect(stateOf(await SimDiskStore.begin(files))).toEqual(stateOf(sim));
