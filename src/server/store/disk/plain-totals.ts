@@ -35,6 +35,24 @@ export function plainOwnerOf(identity: Identity, directory: string | undefined):
   return { source: `${nodeId}~${shortHash(directory)}`, outgrown };
 }
 
+/**
+ * Returns who has counted the plain totals of a copy or a restored backup. `file` is the fingerprint of its log.
+ *
+ * A backup from a release without sources does not name its original, so the restored directory gets a source of its own.
+ * The original may still run, and would count twice if it moved an equal total. The second `~` prevents that, because it
+ * sorts such a source after all others.
+ */
+export function originalOwnerOf(
+  identity: Identity,
+  directory: string | undefined,
+  file: string,
+): PlainOwner | undefined {
+  const known = plainOwnerOf(identity, directory);
+  if (known !== undefined) return known;
+  const own = plainOwnerOf(identity, file);
+  return own && { ...own, source: own.source.replace('~', '~~') };
+}
+
 /** Whether `source` names a data directory of a server with this node id. */
 export const isSourceOf = (nodeId: string, source: string | undefined): source is string =>
   source?.startsWith(`${nodeId}~`) === true;
@@ -85,9 +103,9 @@ const renaming = (nodeId: string, source: string): string =>
 const sameNodeId = (nodeId: string, key: string, source: string): ApiError =>
   new ApiError(
     'same_node_id',
-    `${conflict(nodeId, key)} If both are states of the same server, or if the two were merged before a restore, leave out "source". ` +
-      "Otherwise, to get the sum, first merge this server's /counter/sync into the other server, and then merge that server's new response here. " +
-      `If that server is gone or refuses too, ${renaming(nodeId, source)}`,
+    `${conflict(nodeId, key)} If either counter already includes the other's increments, leave out "source". ` +
+      "Otherwise, to get the sum, first merge this server's /counter/sync for this counter alone into the other server, and then merge that server's new response here. " +
+      `If that server is gone or refuses this counter too, ${renaming(nodeId, source)}`,
   );
 
 const renamedBefore = (nodeId: string, key: string, source: string): ApiError =>

@@ -1,4 +1,5 @@
 /** Tests merges between standalone stores that all have the node id `node-1`. */
+import { createReadStream } from 'node:fs';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LOWER_BOUND } from '../../../../src/common/crdt/counter-state.ts';
@@ -46,6 +47,13 @@ async function showAsAdvised(from: SimDiskStore, to: SimDiskStore, key = 'k') {
 async function restoredFrom(sim: SimDiskStore) {
   const files = new MemoryFiles();
   await sim.run(restoreBackup(sim.store.backup(), files));
+  return SimDiskStore.begin(files);
+}
+
+/** Restores a backup that has no source, and in which `node-1` has counted 3 for `shop/orders`. */
+async function restoredFromEarlierRelease() {
+  const files = new MemoryFiles();
+  await restoreBackup(createReadStream('test/fixtures/stored/backup-1.1.25/counters.backup'), files);
   return SimDiskStore.begin(files);
 }
 
@@ -147,12 +155,40 @@ test("a restored store that has got another server's total through its original 
   expect([await show(b, a), await show(a, restored), await show(restored, b)]).toEqual([8, 8, 8]);
 });
 
-test('a store that is restored to a time before a merge gets the sum again without the source, as the refusal says first', async () => {
+test('a restored store whose counts the other store already includes gets the sum without the source, as the refusal says first', async () => {
   const [a, b] = [await storeWith({ k: 3 }), await storeWith({ k: 5 })];
   const restored = await restoredFrom(a);
   expect([await show(b, a), await show(a, b), await show(b, restored)]).toEqual([8, 8, 'same_node_id']);
   expect(await mergeInto(restored, { ...(await stateOf(b)), source: undefined })).toBe(8);
   expect([await show(restored, b), await show(b, restored)]).toEqual([8, 8]);
+});
+
+test('a store that is restored to a time before a merge in one direction gets the sum again by following the refusals', async () => {
+  const [a, b] = [await storeWith({ k: 3 }), await storeWith({ k: 5 })];
+  const restored = await restoredFrom(a);
+  expect([await show(b, a), await showAsAdvised(b, restored)]).toEqual([8, 8]);
+});
+
+test.each([2, 3, 5])(
+  'a store that is restored from a backup without a source gets the sum with a total of %i, in both directions',
+  async (ofB) => {
+    const key = 'shop/orders';
+    for (const isRestoredFirst of [true, false]) {
+      const stores = [await restoredFromEarlierRelease(), await storeWith({ [key]: ofB })] as const;
+      const [a, b] = isRestoredFirst ? stores : [stores[1], stores[0]];
+      expect([await showAsAdvised(a, b, key), await showAsAdvised(b, a, key)]).toEqual([3 + ofB, 3 + ofB]);
+    }
+  },
+);
+
+test('no store moves a total that equals the one from a backup without a source, because the backup may be its own', async () => {
+  const key = 'shop/orders';
+  // The order of two sources is random, so one pair of stores could be refused by chance.
+  for (let round = 0; round < 20; round++) {
+    const [restored, original] = [await restoredFromEarlierRelease(), await storeWith({ [key]: 3 })];
+    expect(await show(restored, original, key)).toBe('same_node_id');
+    expect(await show(original, restored, key)).toBe('same_node_id');
+  }
 });
 
 test('a restored store gets its own later total back from a store that has renamed it', async () => {
