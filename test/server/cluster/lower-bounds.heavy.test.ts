@@ -1,6 +1,7 @@
 /** Tests `POST /sync`, merges with `floor`, and stored lower bounds in a cluster of whole servers, in virtual time. */
 import { expect, test } from 'vitest';
 import { DIFFERENCE, LOWER_BOUND } from '../../../src/common/crdt/counter-state.ts';
+import { LowerBounds } from '../../../src/server/cluster/lower-bounds.ts';
 import type { Host } from '../../../src/server/simulation/peers/host.ts';
 import { addressOfNode } from '../../../src/server/simulation/peers/peer.ts';
 import { begin } from '../../support/cluster/sim-machines.ts';
@@ -144,6 +145,28 @@ test('a member whose address another server has taken over still has to answer',
   await started(c);
   await pass(60_000);
   expect(await run(raise(a, 10))).toMatch(/^unavailable: .* none from b[:,]/);
+});
+
+test("if another server takes over a member's address during a fetch, its answers do not count for that member", async () => {
+  const member = { state: 'alive', process: { id: 'b' } };
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- The mock has only what a fetch uses.
+  const bounds = new LowerBounds({
+    replica: { merge: () => Promise.resolve(true) },
+    membership: {
+      members: [member],
+      peers: () => [member],
+      expected: () => [],
+      knownNodeIds: () => ['b', 'c'],
+      unidentified: () => [],
+      isStillPeer: () => Promise.resolve(true),
+    },
+    fetchCounter: () => {
+      member.process = { id: 'c' };
+      return Promise.resolve(new Map());
+    },
+  } as never);
+  const [, second] = await Promise.all([bounds.collect('k'), bounds.collect('l')]);
+  expect(second?.message).toMatch(/none from b:/);
 });
 
 test('a sync that is waiting for the members changes nothing if its server is removed meanwhile', async () => {
