@@ -84,13 +84,13 @@ export function judgeMerge(
   // Once a user has renamed one of the two totals, moving the other would count it twice.
   if (held.has(source) || (owner !== undefined && parts.has(owner.source)))
     throw renamedBefore(nodeId, key, source);
-  if (theirs < ours) throw sameNodeId(nodeId, key, source);
+  if (theirs < ours) throw sameNodeId(nodeId, key, source, theirs);
   if (ours === 0 || owner === undefined || owner.outgrown.has(key)) return accepted;
-  if (original !== undefined) throw sameNodeId(nodeId, key, source);
+  if (original !== undefined) throw sameNodeId(nodeId, key, source, ours);
   if (theirs > ours) return undefined;
   // A move after the merge would add to a lower bound that the merge has brought.
   if (source < owner.source && !parts.has(LOWER_BOUND)) return 'move';
-  throw sameNodeId(nodeId, key, source);
+  throw sameNodeId(nodeId, key, source, ours);
 }
 
 const conflict = (nodeId: string, key: string): string =>
@@ -99,11 +99,15 @@ const conflict = (nodeId: string, key: string): string =>
 const renaming = (nodeId: string, source: string): string =>
   `rename ${JSON.stringify(nodeId)} to ${JSON.stringify(source)} in the "nodes" of this counter`;
 
-/** The choice that adds nothing comes first, because the other choices cannot be undone. */
-const sameNodeId = (nodeId: string, key: string, source: string): ApiError =>
+/**
+ * A merge without a source drops the smaller total, so it is exact if the other counter includes those increments. Only
+ * the user can know that. This choice adds nothing, and comes first because the other choices cannot be undone.
+ */
+const sameNodeId = (nodeId: string, key: string, source: string, smaller: number): ApiError =>
   new ApiError(
     'same_node_id',
-    `${conflict(nodeId, key)} If either counter already includes the other's increments, leave out "source". ` +
+    `${conflict(nodeId, key)} If both counters already include the increments in the smaller total (${smaller}), leave out "source". ` +
+      'They do if one total comes from a backup of the same server as the other, or from a backup that precedes a merge in both directions. ' +
       "Otherwise, to get the sum, first merge this server's /counter/sync for this counter alone into the other server, and then merge that server's new response here. " +
       `If that server is gone or refuses this counter too, ${renaming(nodeId, source)}`,
   );

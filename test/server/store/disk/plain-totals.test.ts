@@ -25,6 +25,10 @@ type State = Awaited<ReturnType<typeof stateOf>>;
 const mergeInto = (to: SimDiskStore, { key, nodes, source }: State) =>
   to.run(orRefusal(to.store.merge(key, nodes, source).then(({ value }) => value)));
 
+/** Resolves with the message with which a store refuses a merge. */
+const refusalOf = (to: SimDiskStore, { key, nodes, source }: State) =>
+  to.run(to.store.merge(key, nodes, source).catch((error: unknown) => Object(error).message));
+
 const show = async (from: SimDiskStore, to: SimDiskStore, key = 'k') =>
   mergeInto(to, await stateOf(from, key));
 
@@ -155,12 +159,34 @@ test("a restored store that has got another server's total through its original 
   expect([await show(b, a), await show(a, restored), await show(restored, b)]).toEqual([8, 8, 8]);
 });
 
-test('a restored store whose counts the other store already includes gets the sum without the source, as the refusal says first', async () => {
+test('a store that is restored to a time before a merge in both directions, and then counts, is told to leave out the source, which gives the sum', async () => {
   const [a, b] = [await storeWith({ k: 3 }), await storeWith({ k: 5 })];
   const restored = await restoredFrom(a);
-  expect([await show(b, a), await show(a, b), await show(b, restored)]).toEqual([8, 8, 'same_node_id']);
-  expect(await mergeInto(restored, { ...(await stateOf(b)), source: undefined })).toBe(8);
-  expect([await show(restored, b), await show(b, restored)]).toEqual([8, 8]);
+  expect([await show(b, a), await show(a, b)]).toEqual([8, 8]);
+  await restored.run(restored.add('k', 2));
+  expect(await refusalOf(restored, await stateOf(b))).toMatch(
+    /the smaller total \(3\), leave out "source"\..* a merge in both directions/,
+  );
+  expect(await mergeInto(restored, { ...(await stateOf(b)), source: undefined })).toBe(10);
+  expect([await show(restored, b), await show(b, restored)]).toEqual([10, 10]);
+});
+
+test("a store that is restored from a backup without a source, and then counts, is told to merge its original's later state without the source, which gives the sum", async () => {
+  const key = 'shop/orders';
+  const [restored, original] = [await restoredFromEarlierRelease(), await storeWith({ [key]: 3 + 5 })];
+  await restored.run(restored.add(key, 2));
+  const saved = await stateOf(original, key);
+  expect(await refusalOf(restored, saved)).toMatch(
+    /the smaller total \(3\), leave out "source"\..* a backup of the same server/,
+  );
+  expect(await mergeInto(restored, { ...saved, source: undefined })).toBe(10);
+});
+
+test('a restored store that has merged its own export still refuses to hide its total', async () => {
+  const [restored, b] = [await restoredFrom(await storeWith({ k: 3 })), await storeWith({ k: 5 })];
+  await restored.run(restored.merge('k', { 'node-1': 3 }));
+  expect(await refusalOf(restored, await stateOf(b))).toMatch(/rename "node-1" to "node-1~[\w-]{12}" in/);
+  expect(await showAsAdvised(b, restored)).toBe(8);
 });
 
 test('a store that is restored to a time before a merge in one direction gets the sum again by following the refusals', async () => {
@@ -249,6 +275,12 @@ test('a store that was filled from an export refuses to hide a smaller total of 
   expect([await show(b, a), await showAsAdvised(b, a)]).toEqual(['same_node_id', 8]);
 });
 
+test('a store that was filled from an export accepts a later state of the exported store', async () => {
+  const [a, exported] = [await storeWith({}), await storeWith({ k: 7 })];
+  await a.run(a.merge('k', { 'node-1': 5 }));
+  expect(await show(exported, a)).toBe(7);
+});
+
 test('a total under another node id keeps its name, and is never refused', async () => {
   const a = await storeWith({ k: 5 });
   const b = await SimDiskStore.begin(new MemoryFiles(), { nodeId: 'node-2' });
@@ -287,5 +319,37 @@ test('two stores that count, restart and merge as advised in any order end with 
         ]);
     }),
     { numRuns: 60, seed: 1 },
+  );
+});
+
+test('among restores of earlier backups, a merge that follows the refusals counts each increment of both stores once', async () => {
+  // Each increment is a different power of two, so the bits of a total show which increments that total includes.
+  const bitsOf = ({ nodes }: State) => [...nodes.values()].reduce((bits, total) => bits | total, 0);
+  const step = fc.record({
+    at: fc.constantFrom(0 as const, 1 as const),
+    action: fc.constantFrom('add', 'merge', 'back up', 'restore'),
+  });
+  await fc.assert(
+    fc.asyncProperty(fc.array(step, { maxLength: 16, size: 'max' }), async (steps) => {
+      const stores: [SimDiskStore, SimDiskStore] = [await storeWith({ k: 1 }), await storeWith({ k: 2 })];
+      const backups: [SimDiskStore, SimDiskStore] = [
+        await restoredFrom(stores[0]),
+        await restoredFrom(stores[1]),
+      ];
+      for (const [index, { at, action }] of steps.entries()) {
+        const [to, from] = [stores[at], stores[at === 0 ? 1 : 0]];
+        if (action === 'add') await to.run(to.add('k', 4 << index));
+        else if (action === 'back up') backups[at] = await restoredFrom(to);
+        else if (action === 'restore') stores[at] = await restoredFrom(backups[at]);
+        if (action !== 'merge') continue;
+        const [ours, theirs] = [await stateOf(to), await stateOf(from)];
+        const advice = String(await refusalOf(to, theirs));
+        const smaller = Number(/the smaller total \((\d+)\)/.exec(advice)?.[1]);
+        const isInBoth = (bitsOf(ours) & bitsOf(theirs) & smaller) === smaller;
+        const merged = isInBoth ? mergeInto(to, { ...theirs, source: undefined }) : showAsAdvised(from, to);
+        expect(await merged).toBe(bitsOf(ours) | bitsOf(theirs));
+      }
+    }),
+    { numRuns: 150, seed: 1 },
   );
 });
