@@ -106,8 +106,8 @@ const renaming = (nodeId: string, source: string): string =>
 const sameNodeId = (nodeId: string, key: string, source: string, smaller: number): ApiError =>
   new ApiError(
     'same_node_id',
-    `${conflict(nodeId, key)} If both counters already include the increments in the smaller total (${smaller}), leave out "source". ` +
-      'They do if one total comes from a backup of the same server as the other, or from a backup that precedes a merge in both directions. ' +
+    `${conflict(nodeId, key)} The smaller total is ${smaller}. If both counters already include those increments, ` +
+      'for example because one directory was restored from a backup of the other directory, leave out "source". ' +
       "Otherwise, to get the sum, first merge this server's /counter/sync for this counter alone into the other server, and then merge that server's new response here. " +
       `If that server is gone or refuses this counter too, ${renaming(nodeId, source)}`,
   );

@@ -165,7 +165,7 @@ test('a store that is restored to a time before a merge in both directions, and 
   expect([await show(b, a), await show(a, b)]).toEqual([8, 8]);
   await restored.run(restored.add('k', 2));
   expect(await refusalOf(restored, await stateOf(b))).toMatch(
-    /the smaller total \(3\), leave out "source"\..* a merge in both directions/,
+    /smaller total is 3\. If both counters already include .* leave out "source"/,
   );
   expect(await mergeInto(restored, { ...(await stateOf(b)), source: undefined })).toBe(10);
   expect([await show(restored, b), await show(b, restored)]).toEqual([10, 10]);
@@ -177,7 +177,7 @@ test("a store that is restored from a backup without a source, and then counts, 
   await restored.run(restored.add(key, 2));
   const saved = await stateOf(original, key);
   expect(await refusalOf(restored, saved)).toMatch(
-    /the smaller total \(3\), leave out "source"\..* a backup of the same server/,
+    /smaller total is 3\..* a backup of the other directory, leave out "source"/,
   );
   expect(await mergeInto(restored, { ...saved, source: undefined })).toBe(10);
 });
@@ -344,7 +344,7 @@ test('among restores of earlier backups, a merge that follows the refusals count
         if (action !== 'merge') continue;
         const [ours, theirs] = [await stateOf(to), await stateOf(from)];
         const advice = String(await refusalOf(to, theirs));
-        const smaller = Number(/the smaller total \((\d+)\)/.exec(advice)?.[1]);
+        const smaller = Number(/smaller total is (\d+)/.exec(advice)?.[1]);
         const isInBoth = (bitsOf(ours) & bitsOf(theirs) & smaller) === smaller;
         const merged = isInBoth ? mergeInto(to, { ...theirs, source: undefined }) : showAsAdvised(from, to);
         expect(await merged).toBe(bitsOf(ours) | bitsOf(theirs));
