@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
+  copyOf,
   firstIdentity,
   hasRandomSuffix,
   isRandom,
@@ -73,4 +74,14 @@ test('a record about a replica id that the disk no longer lists, as in the log o
   const identity = firstIdentity('a', randomSuffix(0));
   noteOutgrown(identity, [['a', 'likes']]);
   expect(identity.earlier.size).toBe(0);
+});
+
+test('noting an outgrown plain total in the copy of an identity does not change the original', () => {
+  const plainOwner = { source: 'node-1~source', outgrown: new Set(['a']) };
+  const copy = copyOf({ ...firstIdentity('node-1', 2), plainOwner });
+  noteOutgrown(copy, [
+    ['node-1', 'b'],
+    ['node-2', 'c'],
+  ]);
+  expect([plainOwner.outgrown, copy.plainOwner?.outgrown]).toEqual([new Set(['a']), new Set(['a', 'b'])]);
 });

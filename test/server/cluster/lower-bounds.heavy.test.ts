@@ -48,6 +48,12 @@ test('after a sync, concurrent increments at all servers all count', async () =>
   expect(values()).toEqual([1090, 1090, 1090]);
 });
 
+test('a sync stores a total and no lower bound', async () => {
+  const { a, run } = await cluster();
+  await run(raise(a, 1000));
+  expect([...a.disk.parts('k')]).toEqual([[DIFFERENCE, 1000]]);
+});
+
 test('the other servers show a synced count within 50 ms', async () => {
   const { a, run, pass, values } = await cluster();
   await run(raise(a, 1000));

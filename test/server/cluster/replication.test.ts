@@ -1,5 +1,6 @@
 /** Tests what a server concludes about one peer from comparisons, digests and acknowledgments. */
 import { describe, expect, test } from 'vitest';
+import { LOWER_BOUND } from '../../../src/common/crdt/counter-state.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import { MemberTable } from '../../../src/server/cluster/member-table.ts';
@@ -126,6 +127,15 @@ test('a server that drops an update only acknowledges it after it has sent `drop
   const totals = new Map([['likes', new Map([['node-2', 1]])]]);
   await clock.run(replication.handle({ type: 'update', totals }, peer).then(({ type }) => events.push(type)));
   expect(events).toEqual(['dropped', 'done']);
+});
+
+test('an update leaves out the lower bound, which may include totals that the peer does not have yet', async () => {
+  const { replica, other, pass, join } = setUp();
+  await join();
+  replica.restore('likes', new Map([[LOWER_BOUND, 10]]));
+  replica.add('likes');
+  await pass(100);
+  expect(other.replica.counters.get('likes')).toMatchObject({ value: 1, lowerBound: 0 });
 });
 
 test('a comparison fails if another process takes over the address of the peer', async () => {

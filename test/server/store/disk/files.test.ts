@@ -67,6 +67,16 @@ describe.each(Object.entries(kinds))('%s', (_, create) => {
     expect(await files.list()).toEqual([]);
   });
 
+  test('report their length while they are open, and that they have no name after they have been removed', async () => {
+    const files = await create();
+    const file = await files.open('a');
+    await file.appendSynced(Buffer.from('one'));
+    expect([file.status(), await files.sizeOf('a')]).toEqual([{ links: 1, bytes: 3 }, 3]);
+    await files.remove('a');
+    expect([file.status(), await files.sizeOf('a')]).toEqual([{ links: 0, bytes: 3 }, undefined]);
+    await file.close();
+  });
+
   test('keep their fingerprint when they are reopened, and a copy has a different fingerprint', async () => {
     const files = await create();
     const fingerprint = await append(files, 'a', 'one');

@@ -77,6 +77,11 @@ test('a merge of a smaller total from another directory is refused and changes n
   expect([await show(a, b), await show(b, a)]).toEqual([8, 8]);
 });
 
+test('a store that has counted accepts the larger totals of several counters in a row, and gets each sum', async () => {
+  const [a, b] = [await storeWith({ k: 5, l: 6 }), await storeWith({ k: 3, l: 1 })];
+  expect([await show(a, b, 'k'), await show(a, b, 'l')]).toEqual([8, 7]);
+});
+
 test.each([
   [5, 3],
   [3, 5],
@@ -289,6 +294,14 @@ test('a total under another node id keeps its name, and is never refused', async
   await a.run(a.add('k'));
   expect([await show(b, a), await show(a, b), await mergeInto(b, earlier)]).toEqual([9, 9, 9]);
   expect(b.nodes('k')).toEqual({ 'node-1': 6, 'node-2': 3 });
+});
+
+test('a new disk that gets its lost total back from a store with another node id does not take over the source of that store', async () => {
+  const b = await SimDiskStore.begin(new MemoryFiles(), { nodeId: 'node-2' });
+  await b.run(b.add('k', 3));
+  await show(await storeWith({ k: 5 }), b);
+  const a = await storeWith({});
+  expect([await show(b, a), (await stateOf(a)).source]).toEqual([8, undefined]);
 });
 
 test('two stores that count, restart and merge as advised in any order end with the exact sums', async () => {
