@@ -18,6 +18,7 @@ import type { Operation } from '../run/trace.ts';
 import { inLockstep } from './attempt.ts';
 import type { Context } from './context.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
+import { maySettle } from './policy.ts';
 
 /**
  * A counterexample with its cause. `cause` is undefined if the trace proves none of the known causes, and `cited` lists
@@ -116,11 +117,8 @@ function candidatesFor(found: Counterexample, { wasForwardedForever = false }: C
     const suspects = found.others?.length ? involvedIn(found) : trace.operations;
     const writes = suspects.filter(({ f }) => f === challenge.write);
     const own = found.why?.() ?? found.whyFromReplies?.();
-    // The plan has no faults, so the message was only lost because the run dropped it to stop an endless exchange.
-    if (own?.id === 'told-once' && trace.isEndless && isFaultFree(trace.plan)) return whyEndless(trace);
-    // Likewise, a node that was sending endlessly only stopped because the run dropped the messages that prompted it.
-    if (own?.id === 'gives-up' && trace.isEndless) return whyEndless(trace);
-    return [own ?? writes.flatMap((write) => whyRefusalIgnored(trace, write) ?? [])].flat();
+    const causes = [own ?? writes.flatMap((write) => whyRefusalIgnored(trace, write) ?? [])].flat();
+    return isDueToDropping(found, causes[0]) ? whyEndless(trace) : causes;
   }
   if (found.kind === 'warning' && !found.neverSucceeds)
     return { protocol: protocolCauses, endless: whyEndless, errors: () => [] }[found.level](trace);
@@ -144,6 +142,21 @@ function candidatesFor(found: Counterexample, { wasForwardedForever = false }: C
     ...plainCause(trace, operation),
     ...((operation?.final ? challenge.whyFinalUnanswered?.(trace) : undefined) ?? []),
   ];
+}
+
+/**
+ * Whether an answer is wrong because the run dropped messages to stop an endless exchange. `apparent` is the cause that
+ * was found without regard to that.
+ */
+function isDueToDropping(found: Counterexample, apparent: Finding | undefined): boolean {
+  const { isEndless, hasDroppedRetry, plan } = found.trace;
+  if (!isEndless) return false;
+  // No cause is found if a retry gets through after the wrong read, because each request allows a few more messages.
+  if (apparent === undefined) return maySettle(found);
+  // The message was dropped if the plan has no fault that could lose it. Otherwise, its retry may have been dropped.
+  if (apparent.id === 'told-once') return isFaultFree(plan) || hasDroppedRetry;
+  // A node that was sending endlessly only stopped because the run dropped the messages that prompted it.
+  return apparent.id === 'gives-up';
 }
 
 /** Returns what to try for this kind of problem. It is printed when the run proves no cause. */

@@ -41,7 +41,7 @@ export interface RunFacts {
   /**
    * What went wrong.
    *
-   * - `none`: nothing.
+   * - `none`: nothing, or only something that the run itself may have caused by dropping messages.
    * - `proven`: something that neither a timer nor a busy machine can explain.
    * - `timeout`: a node did not answer in time.
    * - `unsettled`: a final read was wrong, but a timer might have fixed it within Maelstrom's 10 s.
@@ -160,6 +160,10 @@ function problemOf({ first, latest, reruns, isShrinking }: History): RunFacts['p
   const mayBeTimer = isTimeout(latest) ? hasSetTimers(latest.trace) : hasTimers || timeoutFiredEarly;
   if (isFirst && isShrinking && !mayBeTimer) return 'proven';
   if (isTimeout(latest)) return 'timeout';
+  // Nodes that answer each other's answers forever can still deliver every value, but not if the run drops their retries.
+  // A load drops no messages, so the verdict is left to the loads. A flood fails a program whatever the reads return.
+  const { hasDroppedRetry, isFlooded } = latest.trace;
+  if (maySettle(latest) && hasDroppedRetry && !isFlooded && !isShrinking) return 'none';
   // A node that gossips every few seconds gets Maelstrom's 10 s, but only once.
   if (maySettle(latest) && !reruns.includes('full settle')) return 'unsettled';
   // Nodes that forward adds forever always answer slowly, so a sum that is too high only has to happen again while no

@@ -45,6 +45,11 @@ const [FLOOD_PER_HOP, FLOOD] = [50, 3000];
  * enough to spread a new value.
  */
 const MAX_NEW = 200;
+/**
+ * An exchange of messages has died out this long after the network began to drop them. A later message is not a reaction
+ * to another one, so a timer has sent it.
+ */
+const DIED_OUT_MS = 100;
 
 interface PlannedNetworkOptions {
   readonly clock: Clock;
@@ -71,6 +76,8 @@ export class PlannedNetwork extends Network {
    */
   isEndless = false;
   isFlooded = false;
+  /** Whether the network has also dropped a message that a timer sent, such as a retry or gossip. */
+  hasDroppedRetry = false;
   readonly #options: PlannedNetworkOptions;
   /** The active cuts. Each separates a group of nodes from the other nodes (`partition`) or from the stores. */
   #cuts: { readonly fault: Cut; readonly nodes: readonly string[] }[] = [];
@@ -89,6 +96,8 @@ export class PlannedNetwork extends Network {
    */
   #peerMessages = 0;
   #askedMs = 0;
+  /** When the network first dropped a message since the latest client request, or undefined if it has dropped none. */
+  #firstDropMs: number | undefined;
   /** For each node, the length of the longest chain of messages that has reached it since the latest client request. */
   readonly #hops = new Map<string, number>();
 
@@ -113,6 +122,7 @@ export class PlannedNetwork extends Network {
   beginRequest(): void {
     this.#peerMessages = this.#options.wasEndless || this.isEndless ? MAX_PEER_MESSAGES - MAX_NEW : 0;
     this.#askedMs = this.#options.clock.nowMs();
+    this.#firstDropMs = undefined;
     this.#hops.clear();
   }
 
@@ -173,11 +183,12 @@ export class PlannedNetwork extends Network {
   }
 
   /**
-   * Whether the nodes cannot exchange anything until the next request: the network is dropping all their messages because
-   * those were endless, and the nodes have never used a service.
+   * Whether it is pointless to wait for the nodes. They cannot exchange anything until the next request, because the
+   * network is dropping all their messages and they have never used a service. Unless the nodes flood each other, the
+   * wait first has to show whether they retry.
    */
   get isSilenced(): boolean {
-    return this.isEndless && this.#peerMessages > MAX_PEER_MESSAGES && !this.#usesServices;
+    return this.#firstDropMs !== undefined && !this.#usesServices && (this.isFlooded || this.hasDroppedRetry);
   }
 
   #copiesMs(latencyMs: number, message: Message): readonly number[] {
@@ -210,7 +221,10 @@ export class PlannedNetwork extends Network {
     const lacksTimers = hosting.realClock === undefined && !hosting.hasTimers;
     this.isFlooded ||= isMultiplying;
     this.isEndless = isKnown || isQuick || lacksTimers;
-    return !this.isEndless;
+    if (!this.isEndless) return true;
+    this.#firstDropMs ??= clock.nowMs();
+    this.hasDroppedRetry ||= clock.nowMs() - this.#firstDropMs > DIED_OUT_MS;
+    return false;
   }
 
   /** Returns the length of the longest chain of messages that would end with the next message from `node`. */

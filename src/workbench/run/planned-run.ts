@@ -94,6 +94,8 @@ export interface PlanTrace extends Trace, Timers {
   readonly counted: readonly Message[];
   /** Whether the messages between nodes kept multiplying until the network had to drop them. */
   readonly isFlooded: boolean;
+  /** Whether the network dropped a message that a timer sent, because it was stopping an endless exchange. */
+  readonly hasDroppedRetry: boolean;
   /** Whether all nodes answered init. */
   readonly hasStarted: boolean;
   /** Whether a suspect final answer was still the same after a wait, and `mayMissReplies` does not excuse that. */
@@ -564,6 +566,7 @@ class PlannedRun {
       counted: this.#network.counted,
       isEndless: this.#network.isEndless,
       isFlooded: this.#network.isFlooded,
+      hasDroppedRetry: this.#network.hasDroppedRetry,
       protocolProblems: this.#nodes.protocolProblems,
       outputs: this.#nodes.outputs,
       stopped,
