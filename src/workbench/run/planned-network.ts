@@ -11,6 +11,7 @@ import type { Random } from '../../common/runtime/random.ts';
 import { type Delivery, isClient, Network } from '../../common/sim/network.ts';
 import { isBetweenNodes, isNode, isService } from '../hosts/addresses.ts';
 import type { Hosting } from '../hosts/host.ts';
+import { toJson } from '../hosts/node-lines.ts';
 import type { Control } from './trace.ts';
 
 export const LATENCY_MS = 1;
@@ -51,6 +52,10 @@ const MAX_NEW = 200;
  */
 const DIED_OUT_MS = 100;
 
+/** Returns a text that is the same for a message and its retries, which may have other ids. */
+const keyOf = ({ src, dest, body }: Message): string =>
+  toJson([src, dest, { ...body, msg_id: 0, in_reply_to: 0 }]);
+
 interface PlannedNetworkOptions {
   readonly clock: Clock;
   readonly hosting: Hosting;
@@ -76,7 +81,10 @@ export class PlannedNetwork extends Network {
    */
   isEndless = false;
   isFlooded = false;
-  /** Whether the network has also dropped a message that a timer sent, such as a retry or gossip. */
+  /**
+   * Whether the network has also dropped a message that a timer sent, such as a retry or gossip, although no equal message
+   * had arrived since the latest client request.
+   */
   hasDroppedRetry = false;
   readonly #options: PlannedNetworkOptions;
   /** The active cuts. Each separates a group of nodes from the other nodes (`partition`) or from the stores. */
@@ -98,6 +106,8 @@ export class PlannedNetwork extends Network {
   #askedMs = 0;
   /** When the network first dropped a message since the latest client request, or undefined if it has dropped none. */
   #firstDropMs: number | undefined;
+  /** The messages between nodes that have arrived since the latest client request, outside a load. See `keyOf`. */
+  readonly #arrived = new Set<string>();
   /** For each node, the length of the longest chain of messages that has reached it since the latest client request. */
   readonly #hops = new Map<string, number>();
 
@@ -111,7 +121,10 @@ export class PlannedNetwork extends Network {
       copiesMs: (latencyMs, message) => this.#copiesMs(latencyMs, message),
       isBlocked: (src, dest) => this.#isBlocked(src, dest),
       onSend,
-      onDelivery,
+      onDelivery: (delivery) => {
+        this.#noteArrival(delivery);
+        onDelivery(delivery);
+      },
     });
     this.#options = options;
   }
@@ -123,6 +136,7 @@ export class PlannedNetwork extends Network {
     this.#peerMessages = this.#options.wasEndless || this.isEndless ? MAX_PEER_MESSAGES - MAX_NEW : 0;
     this.#askedMs = this.#options.clock.nowMs();
     this.#firstDropMs = undefined;
+    this.#arrived.clear();
     this.#hops.clear();
   }
 
@@ -207,7 +221,8 @@ export class PlannedNetwork extends Network {
   }
 
   /** Counts a message between nodes. Returns false if it must be dropped because the nodes are sending endlessly. */
-  #admit({ src, dest }: Message): boolean {
+  #admit(message: Message): boolean {
+    const { src, dest } = message;
     if (this.#isBlocked(src, dest)) return true;
     const { clock, hosting, wasEndless, nodes } = this.#options;
     this.#peerMessages += Math.min(1, (5 / nodes) ** 2);
@@ -223,8 +238,14 @@ export class PlannedNetwork extends Network {
     this.isEndless = isKnown || isQuick || lacksTimers;
     if (!this.isEndless) return true;
     this.#firstDropMs ??= clock.nowMs();
-    this.hasDroppedRetry ||= clock.nowMs() - this.#firstDropMs > DIED_OUT_MS;
+    const isFromTimer = clock.nowMs() - this.#firstDropMs > DIED_OUT_MS;
+    this.hasDroppedRetry ||= isFromTimer && !this.#arrived.has(keyOf(message));
     return false;
+  }
+
+  #noteArrival({ message, receivedMs }: Delivery): void {
+    if (receivedMs !== undefined && isBetweenNodes(message) && this.#loadLatencyMs === undefined)
+      this.#arrived.add(keyOf(message));
   }
 
   /** Returns the length of the longest chain of messages that would end with the next message from `node`. */

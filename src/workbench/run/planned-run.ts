@@ -94,7 +94,7 @@ export interface PlanTrace extends Trace, Timers {
   readonly counted: readonly Message[];
   /** Whether the messages between nodes kept multiplying until the network had to drop them. */
   readonly isFlooded: boolean;
-  /** Whether the network dropped a message that a timer sent, because it was stopping an endless exchange. */
+  /** Whether the network, to stop an endless exchange, dropped a message from a timer that had not arrived before. */
   readonly hasDroppedRetry: boolean;
   /** Whether all nodes answered init. */
   readonly hasStarted: boolean;

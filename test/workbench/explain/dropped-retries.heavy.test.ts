@@ -60,6 +60,13 @@ describe.each<[stage: string, plan: string, readOf: (values: number[]) => Body]>
     expect(await problemsWith()).toEqual([['required', 'told-once']]);
   });
 
+  test('fail if they lose a value that has arrived, because the dropped retries only repeat that value', async () => {
+    const hostsOn = hosted(answersAnswers(() => readOf([]), 400));
+    const unpartitioned = planFrom(challenge.first[0] ?? '', challenge) ?? plan;
+    const { counterexamples } = await searchPlan(unpartitioned, { challenge, hostsOn });
+    expect(counterexamples).toMatchObject([{ level: 'required', kind: 'violation' }]);
+  });
+
   test('are diagnosed as answers-answers once they have failed, whenever their retry is due', async () => {
     const causes = new Set<unknown>();
     for (let retryMs = 400; retryMs <= 1500; retryMs += 20) {
