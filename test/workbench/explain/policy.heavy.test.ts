@@ -125,6 +125,7 @@ const forgets = ['4', 'add n0', returning(0)] as const;
 const slowRead = ['4', 'add n0', returning(0, 'lin-kv', 30)] as const;
 const NO_TIMERS = { hasTimers: false };
 const EARLY = { timeoutFiredEarly: true };
+const DROPPED = { isEndless: true, hasDroppedRetry: true };
 const flooding = ['3b', 'broadcast n0', broadcast()] as const;
 
 const tooHigh = ['4', 'add n0', returning(9)] as const;
@@ -340,6 +341,14 @@ describe('classifying the problem of a run', () => {
       { ...RERUN, isShrinking: true },
     ],
     ['a low final read with endless messages', 'unsettled', forgets, { isEndless: true }],
+    ['a low final read after a dropped retry', 'none', forgets, DROPPED],
+    [
+      'a low final read after a dropped retry in a flood',
+      'unsettled',
+      forgets,
+      { ...DROPPED, isFlooded: true },
+    ],
+    ['a crash after a dropped retry', 'other', ['4', 'add n0', crashing], DROPPED],
     ['a sum that is too high in a rerun', 'other', tooHigh, {}, RERUN],
     [
       'a sum that is too high after a node gave up waiting',
