@@ -18,7 +18,7 @@ import type { Operation } from '../run/trace.ts';
 import { inLockstep } from './attempt.ts';
 import type { Context } from './context.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
-import { maySettle } from './policy.ts';
+import { mayLackDroppedRetry } from './policy.ts';
 
 /**
  * A counterexample with its cause. `cause` is undefined if the trace proves none of the known causes, and `cited` lists
@@ -149,12 +149,13 @@ function candidatesFor(found: Counterexample, { wasForwardedForever = false }: C
  * was found without regard to that.
  */
 function isDueToDropping(found: Counterexample, apparent: Finding | undefined): boolean {
-  const { isEndless, hasDroppedRetry, plan } = found.trace;
+  const { isEndless, plan } = found.trace;
   if (!isEndless) return false;
-  // No cause is found if a retry gets through after the wrong read, because each request allows a few more messages.
-  if (apparent === undefined) return maySettle(found);
-  // The message was dropped if the plan has no fault that could lose it. Otherwise, its retry may have been dropped.
-  if (apparent.id === 'told-once') return isFaultFree(plan) || hasDroppedRetry;
+  // Each request allows a few more messages, so a retry can get through just after the wrong read. The value then seems
+  // to be merely late, which no other cause describes.
+  if (apparent === undefined) return mayLackDroppedRetry(found);
+  // Without a fault in the plan, only the dropping can have lost the message that carried the value.
+  if (apparent.id === 'told-once') return isFaultFree(plan);
   // A node that was sending endlessly only stopped because the run dropped the messages that prompted it.
   return apparent.id === 'gives-up';
 }

@@ -41,7 +41,7 @@ export interface RunFacts {
   /**
    * What went wrong.
    *
-   * - `none`: nothing, or only something that the run itself may have caused by dropping messages.
+   * - `none`: nothing.
    * - `proven`: something that neither a timer nor a busy machine can explain.
    * - `timeout`: a node did not answer in time.
    * - `unsettled`: a final read was wrong, but a timer might have fixed it within Maelstrom's 10 s.
@@ -160,10 +160,6 @@ function problemOf({ first, latest, reruns, isShrinking }: History): RunFacts['p
   const mayBeTimer = isTimeout(latest) ? hasSetTimers(latest.trace) : hasTimers || timeoutFiredEarly;
   if (isFirst && isShrinking && !mayBeTimer) return 'proven';
   if (isTimeout(latest)) return 'timeout';
-  // Nodes that answer each other's answers forever can still deliver every value, but not if the run drops their retries.
-  // A load drops no messages, so the verdict is left to the loads. A flood fails a program whatever the reads return.
-  const { hasDroppedRetry, isFlooded } = latest.trace;
-  if (maySettle(latest) && hasDroppedRetry && !isFlooded && !isShrinking) return 'none';
   // A node that gossips every few seconds gets Maelstrom's 10 s, but only once.
   if (maySettle(latest) && !reruns.includes('full settle')) return 'unsettled';
   // Nodes that forward adds forever always answer slowly, so a sum that is too high only has to happen again while no
@@ -199,6 +195,13 @@ export function maySettle(found: Counterexample): boolean {
   // the final reads, so more time cannot change the answer to an earlier read.
   return found.trace.hasTimers && found.operation.final;
 }
+
+/**
+ * Whether a wrong final answer may be the run's own doing. Nodes that answer each other's answers forever can still
+ * deliver every value, but not if the run drops their retries. A flood fails a program whatever its answers are.
+ */
+export const mayLackDroppedRetry = (found: Counterexample): boolean =>
+  maySettle(found) && found.trace.hasDroppedRetry && !found.trace.isFlooded;
 
 /** Whether no timer can be the reason for the problem, either by firing too early or by not having fired yet. */
 export function isCertain(found: Counterexample): boolean {

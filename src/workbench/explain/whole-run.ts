@@ -74,7 +74,11 @@ export async function withSmallestRun(
     // Skip the long plans if the program has just passed Maelstrom's check in a long run.
     const isSmallOnly = verdicts.maelstrom.valid === true;
     const context = { ...hosts, challenge, stop: AbortSignal.any(signals) };
-    const { counterexamples } = await findCounterexamples(context, { levels, isSmallOnly });
+    const { counterexamples } = await findCounterexamples(context, {
+      levels,
+      isSmallOnly,
+      hasFailed: !isSmallOnly,
+    });
     const { concurrency, nodeIds } = results.options;
     const counterexample = counterexamples.find(
       ({ level }) => level !== 'clients' || concurrency > nodeIds.length,

@@ -47,8 +47,8 @@ const [FLOOD_PER_HOP, FLOOD] = [50, 3000];
  */
 const MAX_NEW = 200;
 /**
- * An exchange of messages has died out this long after the network began to drop them. A later message is not a reaction
- * to another one, so a timer has sent it.
+ * An exchange of messages has normally died out this long after the network began to drop them, so a later message is
+ * attributed to a timer. If it is only a slow reaction, the verdict is left to the loads, which costs nothing but time.
  */
 const DIED_OUT_MS = 100;
 

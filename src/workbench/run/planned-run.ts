@@ -94,7 +94,7 @@ export interface PlanTrace extends Trace, Timers {
   readonly counted: readonly Message[];
   /** Whether the messages between nodes kept multiplying until the network had to drop them. */
   readonly isFlooded: boolean;
-  /** Whether the network, to stop an endless exchange, dropped a message from a timer that had not arrived before. */
+  /** Whether the network dropped a retry or gossip to stop an endless exchange. See `PlannedNetwork.hasDroppedRetry`. */
   readonly hasDroppedRetry: boolean;
   /** Whether all nodes answered init. */
   readonly hasStarted: boolean;

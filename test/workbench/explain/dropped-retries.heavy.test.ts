@@ -3,106 +3,124 @@ import { describe, expect, test } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
-import { attempt } from '../../../src/workbench/explain/attempt.ts';
-import { diagnose } from '../../../src/workbench/explain/diagnose.ts';
-import { searchPlan } from '../../../src/workbench/explain/search.ts';
-import { planFrom } from '../../../src/workbench/run/plan.ts';
+import { findCounterexamples, type Findings, searchPlan } from '../../../src/workbench/explain/search.ts';
+import { type Plan, planFrom } from '../../../src/workbench/run/plan.ts';
 import { PlannedNetwork } from '../../../src/workbench/run/planned-network.ts';
 import { hosted, lighter, type Node } from '../challenges/nodes.ts';
 
 /** How many exchanges a request starts with each node. Fewer would be too slow to count as endless in virtual time. */
 const EXCHANGES = 8;
+/** An exchange ends after this many messages, which is enough to count as endless, so that a load stays short. */
+const HOPS = 150;
 
-/**
- * A node that answers every message from another node, including the answers. It sends each value that it gets from a
- * client to all other nodes, and again every `retryMs` if that is given. `readOf` returns the fields of a `read_ok`.
- */
+interface Behaviour {
+  /** How often a node resends the values that it got from clients. By default, it sends each value once. */
+  readonly retryMs?: number;
+  /** How often a node sends a numbered message without values. By default, it sends none. */
+  readonly pingMs?: number;
+  /** Whether a node ignores the values from other nodes. */
+  readonly forgets?: boolean;
+  /** Whether a node also resends its values when it gets a read. */
+  readonly resendsAtRead?: boolean;
+}
+
+/** A broadcast node that answers answers. Its first broadcast starts exchanges of answers with all other nodes. */
 const answersAnswers =
-  (readOf: (values: number[]) => Body, retryMs?: number): Node =>
+  ({ retryMs, pingMs, forgets, resendsAtRead }: Behaviour): Node =>
   ({ others, tell, clock }) => {
-    const values = new Set<number>();
-    const spread = (body: Body): void => {
-      for (const other of others) tell(other, body);
-      if (retryMs !== undefined) clock.after(retryMs, () => spread(body));
+    const values = new Set<unknown>();
+    const own: unknown[] = [];
+    const tellAll = (body: Body): void => others.forEach((other) => tell(other, body));
+    const resend = (): void => (own.length > 0 ? tellAll({ type: 'values', values: [...own] }) : undefined);
+    const every = (ms: number | undefined, task: () => void): void => {
+      if (ms === undefined) return;
+      clock.after(ms, () => {
+        task();
+        every(ms, task);
+      });
     };
-    return ({ type, message, delta, value = message ?? delta }, src) => {
-      if (type === 'read') return { type: 'read_ok', ...readOf([...values]) };
-      if (value !== undefined) values.add(Number(value));
-      if (others.includes(src)) {
-        tell(src, { type: `${String(type)}_ok` });
+    every(retryMs, resend);
+    every(pingMs, () => tellAll({ type: 'ping', at: clock.nowMs() }));
+    return async ({ type, message, values: told, hop }, src) => {
+      if (Number(hop) < HOPS) tell(src, { type: `${String(type)}_ok`, hop: Number(hop) + 1 });
+      if (type === 'read') {
+        if (resendsAtRead) resend();
+        // A trace has only the messages that arrive before its run ends.
+        await pause(clock, 5);
+        return { type: 'read_ok', messages: [...values] };
+      }
+      if (type !== 'broadcast') {
+        if (Array.isArray(told) && !forgets) for (const value of told) values.add(value);
         return undefined;
       }
-      spread({ type: 'tell', value });
-      for (let count = 0; count < EXCHANGES; count++)
-        for (const other of others) tell(other, { type: 'tell' });
-      return { type: `${String(type)}_ok` };
+      values.add(message);
+      own.push(message);
+      tellAll({ type: 'values', values: [message] });
+      for (let count = 0; count < EXCHANGES && own.length === 1; count++) tellAll({ type: 'hello', hop: 0 });
+      return { type: 'broadcast_ok' };
     };
   };
 
-describe.each<[stage: string, plan: string, readOf: (values: number[]) => Body]>([
-  ['3c', 'partition n0, broadcast n1, pause 300', (messages) => ({ messages })],
-  ['4', 'partition n0, add n1, pause 300', ([value = 0]) => ({ value })],
-])('in challenge %s, with the plan "%s", nodes that answer answers', (stage, text, readOf) => {
-  const challenge = lighter(stage);
-  const plan = planFrom(text, challenge) ?? { text: '', steps: [] };
-  const contextWith = (retryMs?: number) => ({ challenge, hostsOn: hosted(answersAnswers(readOf, retryMs)) });
+const challenge = lighter('3c');
+const contextOf = (behaviour: Behaviour) => ({ challenge, hostsOn: hosted(answersAnswers(behaviour)) });
 
-  async function problemsWith(retryMs?: number): Promise<unknown[]> {
-    const { counterexamples } = await searchPlan(plan, contextWith(retryMs));
-    return counterexamples.map(({ level, cause }) => [level, cause?.id]);
-  }
+function planOf(text: string): Plan {
+  const plan = planFrom(text, challenge);
+  if (plan === undefined) throw new Error(`${text} is not a plan`);
+  return plan;
+}
 
-  test.each([10, 400, 700, 2000, 6000])(
-    'only get a warning if they resend the value every %d ms',
-    async (ms) => {
-      expect(await problemsWith(ms)).toEqual([['endless', 'answers-answers']]);
+/** Returns the level, the cause and the plan of the first problem. */
+async function firstOf(findings: Promise<Findings>): Promise<unknown[]> {
+  const [found] = (await findings).counterexamples;
+  return [found?.level, found?.cause?.id, found?.trace.plan.text];
+}
+
+const levels = ['required'] as const;
+const PARTITION = 'partition n0, broadcast n1 + wait n1';
+
+describe('nodes that answer answers', () => {
+  test.each([50, 400, 2000])(
+    'only get a warning if they resend their values every %d ms',
+    async (retryMs) => {
+      expect(await firstOf(findCounterexamples(contextOf({ retryMs }), { levels }))).toEqual([
+        'endless',
+        'answers-answers',
+        'broadcast n0',
+      ]);
     },
   );
 
-  test('fail with the cause told-once if they never resend the value', async () => {
-    expect(await problemsWith()).toEqual([['required', 'told-once']]);
+  test.each<[string, Behaviour, string, string]>([
+    ['never resend a value', {}, 'told-once', PARTITION],
+    ['never resend a value, but send heartbeats', { pingMs: 400 }, 'told-once', PARTITION],
+    ['ignore the values that arrive', { retryMs: 400, forgets: true }, 'forgets', 'broadcast n0'],
+    ['ignore those values, and send heartbeats', { pingMs: 400, forgets: true }, 'forgets', 'broadcast n0'],
+  ])('fail a small plan, which --plan reproduces, if they %s', async (_, behaviour, cause, plan) => {
+    const context = contextOf(behaviour);
+    expect(await firstOf(findCounterexamples(context, { levels }))).toEqual(['required', cause, plan]);
+    expect(await firstOf(searchPlan(planOf(plan), context))).toEqual(['required', cause, plan]);
   });
 
-  test('fail even without the partition if they forget a value that arrives and that they resend', async () => {
-    const hostsOn = hosted(answersAnswers(() => readOf([]), 400));
-    const unpartitioned = planFrom(challenge.first[0] ?? '', challenge) ?? plan;
-    const { counterexamples } = await searchPlan(unpartitioned, { challenge, hostsOn });
-    expect(counterexamples).toMatchObject([{ level: 'required', kind: 'violation' }]);
+  test('fail a small plan that drops their retries if they have already failed a whole run', async () => {
+    const findings = findCounterexamples(contextOf({ retryMs: 400 }), { levels, hasFailed: true });
+    expect(await firstOf(findings)).toEqual(['required', 'answers-answers', PARTITION]);
   });
 
-  /** Returns the cause of the plan's failure, when the plan is a candidate for a smaller example. */
-  async function causeWhileShrinking(node: Node): Promise<unknown> {
-    const context = { challenge, hostsOn: hosted(node), shrinksFor: 'example' } as const;
-    const result = await attempt({ level: 'required', plan }, context);
-    return result.kind === 'failed' && (await diagnose(result.counterexample, context)).cause?.id;
-  }
-
-  test.each([10, 400])(
-    'get the cause answers-answers in a smaller example of a failure, if they resend the value every %d ms',
-    async (ms) => {
-      expect(await causeWhileShrinking(answersAnswers(readOf, ms))).toBe('answers-answers');
-    },
-  );
-
-  test('get the cause answers-answers in such an example if a retry arrives just after the wrong read', async () => {
-    const resendsAtRead: Node = (ports) => {
-      const handle = answersAnswers(readOf, 400)(ports);
-      let known: unknown;
-      return async (body, src) => {
-        known ??= body['message'] ?? body['delta'];
-        if (body['type'] === 'read' && known !== undefined) {
-          ports.tell('n0', { type: 'tell', value: known });
-          // A trace has only the messages that arrive before its run ends.
-          await pause(ports.clock, 5);
-        }
-        return handle(body, src);
-      };
-    };
-    expect(await causeWhileShrinking(resendsAtRead)).toBe('answers-answers');
+  test.each<[string, Behaviour]>([
+    ['more retries are dropped than the diagnosis samples', { retryMs: 33 }],
+    ['a retry arrives just after the wrong read', { retryMs: 400, resendsAtRead: true }],
+  ])('get the cause answers-answers from --plan if %s', async (_, behaviour) => {
+    const plan = 'partition n0, broadcast n1, pause 300';
+    expect(await firstOf(searchPlan(planOf(plan), contextOf(behaviour)))).toEqual([
+      'required',
+      'answers-answers',
+      plan,
+    ]);
   });
 });
 
-test('while the network drops messages, a run keeps waiting until a timer sends one that has not arrived', async () => {
+test('while the network drops messages, a run keeps waiting until a timer sends a message that has not arrived', async () => {
   const clock = new VirtualClock();
   const hosting = hosted(() => () => undefined)(clock, {});
   const options = { clock, hosting, nodes: 2, wasEndless: true, onSend: undefined, onDelivery() {} };

@@ -13,6 +13,7 @@ import {
   canRecheckInPlace,
   factsOf,
   type History,
+  mayLackDroppedRetry,
   nextStep,
   type RunFacts,
   type Step,
@@ -125,7 +126,6 @@ const forgets = ['4', 'add n0', returning(0)] as const;
 const slowRead = ['4', 'add n0', returning(0, 'lin-kv', 30)] as const;
 const NO_TIMERS = { hasTimers: false };
 const EARLY = { timeoutFiredEarly: true };
-const DROPPED = { isEndless: true, hasDroppedRetry: true };
 const flooding = ['3b', 'broadcast n0', broadcast()] as const;
 
 const tooHigh = ['4', 'add n0', returning(9)] as const;
@@ -201,6 +201,15 @@ const historyOf = (first: Counterexample, changes: Partial<History> = {}): Histo
   isShrinking: false,
   wasEndless: false,
   ...changes,
+});
+
+test.each([
+  ['a low final read', true, forgets, {}],
+  ['a low final read in a flood', false, forgets, { isFlooded: true }],
+  ['a sum that is too high', false, tooHigh, {}],
+  ['a crash', false, ['4', 'add n0', crashing], {}],
+] as const)('whether a dropped retry can excuse %s is %s', async (_, isExcused, run, changes) => {
+  expect(mayLackDroppedRetry(await problemIn(run, { hasDroppedRetry: true, ...changes }))).toBe(isExcused);
 });
 
 describe('the first run of a plan', () => {
@@ -341,14 +350,6 @@ describe('classifying the problem of a run', () => {
       { ...RERUN, isShrinking: true },
     ],
     ['a low final read with endless messages', 'unsettled', forgets, { isEndless: true }],
-    ['a low final read after a dropped retry', 'none', forgets, DROPPED],
-    [
-      'a low final read after a dropped retry in a flood',
-      'unsettled',
-      forgets,
-      { ...DROPPED, isFlooded: true },
-    ],
-    ['a crash after a dropped retry', 'other', ['4', 'add n0', crashing], DROPPED],
     ['a sum that is too high in a rerun', 'other', tooHigh, {}, RERUN],
     [
       'a sum that is too high after a node gave up waiting',
