@@ -31,7 +31,12 @@ const all = lessonsIn(allMistakes);
  * Only one in eight of the course's mistakes is tested here, because each run starts five processes.
  * ../challenges/course.heavy.test.ts tests such mistakes with in-memory nodes.
  */
-const lessons = all.filter((lesson, index) => !isOfCourse(lesson) || index % 8 === 0);
+const sample = all.filter((lesson, index) => !isOfCourse(lesson) || index % 8 === 0);
+/**
+ * Endless messages are recognized by their rate, so a busy machine can leave out their warning. The tests in ../explain
+ * cover these causes in virtual time.
+ */
+const lessons = sample.filter(({ id }) => id !== 'never-stops' && id !== 'answers-answers');
 
 const workbench = new WorkbenchDirectory();
 
