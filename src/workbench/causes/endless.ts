@@ -20,7 +20,7 @@ export function whyEndless({ events, isEndless }: Trace): Finding[] {
     sent
       .filter((other) => other.src === dest && other.dest === src)
       .some(({ body }) => `${String(body['type'])}_ok` === type && body['msg_id'] === undefined);
-  // Once the run drops every message, only timers still send any, and those messages are not part of the loop.
+  // Only messages that arrived are sampled. Most dropped messages are retries from timers, and not part of the loop.
   const latest = sent.filter(({ receivedMs }) => receivedMs !== undefined).slice(-SAMPLE_SIZE);
   const needless = latest.find((each) => (isReply(each) ? !replies.has(each) : acknowledgesNonRequest(each)));
   const example = needless ?? latest.findLast((each) => !isReply(each)) ?? latest.at(-1);

@@ -20,6 +20,7 @@ import type { PlannedExit } from '../run/planned-run.ts';
 import { courseOptions } from '../run/workload.ts';
 import { type Context, decides } from './context.ts';
 import { counterexampleIn } from './counterexample.ts';
+import { mayLackDroppedRetry } from './policy.ts';
 import { recognise, type Recognition, type SkippedChallenge } from './recognise.ts';
 import { distinct, findCounterexamples, type Findings, NOTHING, searchPlan } from './search.ts';
 import { simulate } from './simulation.ts';
@@ -152,6 +153,8 @@ function failedAlike(above: Explained, challenge: Challenge): Explained | undefi
   const isShared = (plan: Plan): boolean => isFaultFree(plan) || challenge.course.hasPartitions === true;
   if (found?.level !== 'required' || challenge.nodes !== above.challenge.nodes || !isShared(found.trace.plan))
     return undefined;
+  // Another plan has confirmed such a failure, and that plan may have faults that this stage does not have.
+  if (mayLackDroppedRetry(found)) return undefined;
   const alike = counterexampleIn(found.trace, challenge, 'required');
   if (alike?.problem !== found.problem) return undefined;
   const passed = above.passed.filter(isShared);

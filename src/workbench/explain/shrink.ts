@@ -14,6 +14,7 @@ import { type Groups, groupsIn, isLong, planFrom, requestsIn, SLOT_MS, textOf } 
 import { type Attempt, attempt } from './attempt.ts';
 import { type Context, SETTLE_MS } from './context.ts';
 import { anomalyOf, atLevel, type Counterexample, involvedIn } from './counterexample.ts';
+import { mayLackDroppedRetry } from './policy.ts';
 import { Queue } from './scheduler.ts';
 import { levelOf } from './select-plans.ts';
 import { KEY, requestsFor, slicesOf, stepsFor } from './slices.ts';
@@ -167,6 +168,9 @@ class Shrinker {
       // The program has already failed, so a candidate that writes too much must not take that verdict away.
       if (!(error instanceof Interrupted || error instanceof OutputLimitError)) throw error;
     });
+    // A candidate that may only fail because the run dropped a retry is no example of a failure without that excuse.
+    const isExcused = result?.kind === 'failed' && mayLackDroppedRetry(result.counterexample);
+    if (isExcused && !mayLackDroppedRetry(this.#found)) return undefined;
     // A warning must not shrink into a different kind of warning, which is reported separately.
     const isOther =
       level === 'strict' &&

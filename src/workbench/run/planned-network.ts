@@ -48,7 +48,7 @@ const [FLOOD_PER_HOP, FLOOD] = [50, 3000];
 const MAX_NEW = 200;
 /**
  * An exchange of messages has normally died out this long after the network began to drop them, so a later message is
- * attributed to a timer. If it is only a slow reaction, the verdict is left to the loads, which costs nothing but time.
+ * attributed to a timer. If that message is only a slow reply, a real failure is set aside until another plan finds it.
  */
 const DIED_OUT_MS = 100;
 
@@ -199,7 +199,7 @@ export class PlannedNetwork extends Network {
   /**
    * Whether it is pointless to wait for the nodes. They cannot exchange anything until the next request, because the
    * network is dropping all their messages and they have never used a service. Unless the nodes flood each other, the
-   * wait first has to show whether they retry.
+   * run keeps waiting until it has dropped a retry, because only a dropped retry excuses a wrong read.
    */
   get isSilenced(): boolean {
     return this.#firstDropMs !== undefined && !this.#usesServices && (this.isFlooded || this.hasDroppedRetry);

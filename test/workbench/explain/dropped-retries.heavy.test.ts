@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
+import { explain } from '../../../src/workbench/explain/explain.ts';
 import { findCounterexamples, type Findings, searchPlan } from '../../../src/workbench/explain/search.ts';
 import { type Plan, planFrom } from '../../../src/workbench/run/plan.ts';
 import { PlannedNetwork } from '../../../src/workbench/run/planned-network.ts';
@@ -18,6 +19,12 @@ interface Behaviour {
   readonly retryMs?: number;
   /** How often a node sends a numbered message without values. By default, it sends none. */
   readonly pingMs?: number;
+  /** How long a node waits before it first sends a value. By default, it does not wait. */
+  readonly batchMs?: number;
+  /** The only node that starts exchanges of answers. By default, all nodes do. */
+  readonly starter?: string;
+  /** Whether a node crashes once it has more values than any small plan sends. */
+  readonly crashes?: boolean;
   /** Whether a node ignores the values from other nodes. */
   readonly forgets?: boolean;
   /** Whether a node also resends its values when it gets a read. */
@@ -26,8 +33,8 @@ interface Behaviour {
 
 /** A broadcast node that answers answers. Its first broadcast starts exchanges of answers with all other nodes. */
 const answersAnswers =
-  ({ retryMs, pingMs, forgets, resendsAtRead }: Behaviour): Node =>
-  ({ others, tell, clock }) => {
+  ({ retryMs, pingMs, batchMs = 0, starter, crashes, forgets, resendsAtRead }: Behaviour): Node =>
+  ({ node, others, tell, clock }) => {
     const values = new Set<unknown>();
     const own: unknown[] = [];
     const tellAll = (body: Body): void => others.forEach((other) => tell(other, body));
@@ -55,8 +62,10 @@ const answersAnswers =
       }
       values.add(message);
       own.push(message);
-      tellAll({ type: 'values', values: [message] });
-      for (let count = 0; count < EXCHANGES && own.length === 1; count++) tellAll({ type: 'hello', hop: 0 });
+      if (crashes && values.size > 10) throw new Error('too many values');
+      clock.after(batchMs, () => tellAll({ type: 'values', values: [message] }));
+      if (own.length === 1 && node === (starter ?? node))
+        for (let count = 0; count < EXCHANGES; count++) tellAll({ type: 'hello', hop: 0 });
       return { type: 'broadcast_ok' };
     };
   };
@@ -100,6 +109,36 @@ describe('nodes that answer answers', () => {
     const context = contextOf(behaviour);
     expect(await firstOf(findCounterexamples(context, { levels }))).toEqual(['required', cause, plan]);
     expect(await firstOf(searchPlan(planOf(plan), context))).toEqual(['required', cause, plan]);
+  });
+
+  test('get their warning even if only a plan that drops their retries shows the endless exchange', async () => {
+    // Of the first plans, none sends a value to n2.
+    const stage = { ...challenge, plans: { required: ['partition n0, broadcast n2, pause 300'] } };
+    const context = { ...contextOf({ retryMs: 400, starter: 'n2' }), challenge: stage };
+    expect((await firstOf(findCounterexamples(context, { levels }))).slice(0, 2)).toEqual([
+      'endless',
+      'answers-answers',
+    ]);
+  });
+
+  test('are reported for their crash under load, and not for a read that lacks a dropped retry', async () => {
+    const context = contextOf({ retryMs: 400, starter: 'n1', crashes: true });
+    const { counterexamples } = await findCounterexamples(context, { levels });
+    expect(counterexamples).toMatchObject([{ level: 'required', kind: 'stopped' }]);
+  });
+
+  test('solve 3b but fail 3c if they send each value once from a timer', async () => {
+    const { hostsOn } = contextOf({ batchMs: 400, starter: 'n0' });
+    const stages = [lighter('3b'), challenge];
+    const stop = new AbortController().signal;
+    const [result] = await explain(['./node'], {
+      hostsOn,
+      stages,
+      check: 'maelstrom',
+      plan: undefined,
+      stop,
+    });
+    expect([result?.solved?.name, result?.challenge.name, result?.verdict]).toEqual(['3b', '3c', 'wrong']);
   });
 
   test('fail a small plan that drops their retries if they have already failed a whole run', async () => {
