@@ -1,5 +1,7 @@
 /** Tests real servers that are down for a while, and come back with or without their data. */
-import { rmSync } from 'node:fs';
+import assert from 'node:assert';
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { endAll } from '../../../support/process/program.ts';
 import { type ServerProcess, startServer } from '../../../support/process/server-process.ts';
@@ -27,6 +29,10 @@ describe('a server of a cluster that is killed with SIGKILL', () => {
     [a, b, c] = await trio();
     await Promise.all([add(a, 1), add(b, 10), add(c, 100)]);
     await agree([a, b, c], 111);
+    // A server saves its peers in the background. Without them and without discovery, it finds nobody after a restart.
+    await eventually(() =>
+      assert(readFileSync(join(c.dataDir, 'cluster.json'), 'utf8').includes(addressOf(a))),
+    );
     await c.kill('SIGKILL');
   });
 
