@@ -8,8 +8,8 @@ import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import type { CounterClient } from '../../../src/client/client.ts';
 
-/** The commit of the last release, 1.1.25. */
-const COMMIT = '983366ba';
+/** The commit of the last release, 2.0.0. */
+const COMMIT = 'e4ce09a9';
 const BUILT = 'dist/test/releases';
 
 export type Version = 'last' | 'current';
