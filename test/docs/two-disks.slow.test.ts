@@ -1,9 +1,11 @@
 /** Runs the steps of docs/backups.md for two disks that have counted under the same node id, against real servers. */
 import { cpSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { parseJson } from '../../src/common/runtime/json.ts';
 import { commandsUnder } from '../support/docs/operator.ts';
 import { add, startPrivate, Terminal, urlOf, valuesAt, WITH_TOKEN } from '../support/docs/terminal.ts';
 import { eventually } from '../support/eventually.ts';
+import { objectFrom } from '../support/json.ts';
 import { temporaryDirectory } from '../support/process/program.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 
@@ -50,4 +52,28 @@ test('the steps count nothing twice that has passed through a third server, and 
   await eventually(async () => expect(await valuesAt(first)).toMatchObject({ smaller: 105, larger: 90 }));
   await followSteps(first, second, 'yes');
   expect(await valuesAt(first)).toEqual({ ...SUMS, smaller: 135, same: 40 });
+});
+
+test('two servers that have merged some counters get all sums by renaming the totals of the refused counters', async () => {
+  const [first, second] = await startBoth();
+  async function send(
+    from: ServerProcess,
+    to: ServerProcess,
+    key: string,
+    mayRename: boolean,
+  ): Promise<void> {
+    const path = encodeURIComponent(key);
+    const { body } = await from.get(`/counter/sync/${path}`, WITH_TOKEN);
+    const { status } = await to.post(`/counter/merge/${path}`, body, WITH_TOKEN);
+    if (status !== 409 || !mayRename) return;
+    const renamed = body.replace('"twin"', JSON.stringify(objectFrom(parseJson(body))['source']));
+    expect((await to.post(`/counter/merge/${path}`, renamed, WITH_TOKEN)).status).toBe(200);
+  }
+  for (const key of Object.keys(SUMS)) {
+    await send(first, second, key, false);
+    await send(second, first, key, false);
+  }
+  await add(second, { smaller: 1, first: 1, 'second/a,b': 1 });
+  for (let n = 0; n < 2; n++) for (const key of Object.keys(SUMS)) await send(second, first, key, true);
+  expect(await valuesAt(first)).toEqual({ ...SUMS, smaller: 131, first: 8, 'second/a,b': 10 });
 });

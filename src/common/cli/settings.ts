@@ -135,6 +135,11 @@ export class Settings {
     );
   }
 
+  /** Whether the command line or the environment sets a flag. */
+  has(flag: Flag<unknown>): boolean {
+    return this.#sourceOf(flag) !== '';
+  }
+
   /**
    * Throws a UsageError if any of these flags is on the command line. Use this for flags that would have no effect.
    * Their environment variables are not checked, because they may have been set for another program.

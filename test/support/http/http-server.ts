@@ -19,7 +19,7 @@ import { temporaryDirectory } from '../process/program.ts';
 export const openStore = async (limits: Partial<StoreLimits> = {}, files?: Files): Promise<DiskStore> =>
   DiskStore.open({
     files: files ?? (await openDirectory(temporaryDirectory())),
-    nodeId: undefined,
+    nodeId: 'node-1',
     limits: {
       maxCounters: 1000,
       maxNodes: 1000,

@@ -2,6 +2,7 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { Agent, type IncomingHttpHeaders, request } from 'node:http';
 import { join } from 'node:path';
+import { hasCounters } from '../../../src/common/cli/data-dir.ts';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { documentedAs } from '../http/api-document.ts';
 import { type Counter, counterFrom, numberFrom, objectFrom, totalsFrom } from '../json.ts';
@@ -32,6 +33,10 @@ export const isOnEtcd = etcd !== undefined;
 
 const storeArguments = (dataDir: string): string[] =>
   isOnEtcd ? ['--store', `etcd://${etcd}${dataDir}`] : ['--data-dir', dataDir];
+
+/** A new directory is `node-1`, so that tests can name its totals. With `NODE_ID: ''`, the server chooses the id itself. */
+const nodeIdFor = (dataDir: string): Record<string, string> =>
+  isOnEtcd || hasCounters(dataDir) ? {} : { NODE_ID: 'node-1' };
 
 /** Starts the real server and resolves when it serves. */
 export const startServer = (settings: Settings = {}): Promise<ServerProcess> =>
@@ -64,7 +69,7 @@ export class ServerProcess extends Program {
       ...limits,
       // Discovery is off, so that the server does not contact the servers of other tests or of other users of this
       // machine.
-      env: { ...minimalEnv(), DISABLE_DISCOVERY: '1', ...env },
+      env: { ...minimalEnv(), DISABLE_DISCOVERY: '1', ...(isBare ? {} : nodeIdFor(dataDir)), ...env },
     });
     this.#settings = settings;
     this.dataDir = dataDir;

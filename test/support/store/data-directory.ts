@@ -39,6 +39,7 @@ export async function look(
   try {
     const recovered = await recover(files, {
       nodeId,
+      isTriedOut: true,
       limits: { windowMs: Infinity, maxIdempotencyRecords: 1000 },
       newSuffix: () => randomSuffix(0),
       warn: (text) => warnings.push(text),

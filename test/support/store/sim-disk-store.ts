@@ -13,6 +13,8 @@ export interface SimDiskStoreOptions {
   /** All runs of one server share this clock, so that time continues across restarts. */
   readonly clock?: VirtualClock;
   readonly nodeId?: string;
+  /** Whether a new directory without `nodeId` is `node-1`, which most tests find easier to read. The default is true. */
+  readonly isTriedOut?: boolean;
   readonly limits?: Partial<StoreLimits>;
   readonly minLogBytes?: number;
   /** Whether the store notices `pause`. It is off by default, because its timer makes days of virtual time slow. */
@@ -60,6 +62,7 @@ export class SimDiskStore {
     {
       clock = new VirtualClock(),
       nodeId,
+      isTriedOut = true,
       limits,
       minLogBytes,
       watchesForPauses,
@@ -80,6 +83,7 @@ export class SimDiskStore {
       files,
       path: 'data',
       nodeId,
+      isTriedOut,
       limits: { ...generous, ...limits },
       ...(minLogBytes === undefined ? {} : { minLogBytes }),
       clock: own,

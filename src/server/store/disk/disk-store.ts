@@ -12,7 +12,6 @@ import { carriedOverAs } from '../../../common/crdt/carried-over.ts';
 import {
   type CounterState,
   differenceUpTo,
-  incremented,
   isBounded,
   LOWER_BOUND,
   nodesOf,
@@ -34,7 +33,7 @@ import { type Clock, pause, type Timer, within } from '../../../common/runtime/c
 import type { Files } from '../../../common/runtime/files.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
-import { ApiError, overflow } from '../api-error.ts';
+import { ApiError } from '../api-error.ts';
 import type { Counters } from '../counters.ts';
 import { type IdempotencyRecords, valuesToKeep } from '../idempotency.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
@@ -57,22 +56,25 @@ import type { Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
 import { DirectoryError, LostLogError } from './directory-check.ts';
 import { GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
-import { isSourceOf, judgeMerge, plainOwnerOf, shortHash, withOwnName } from './plain-totals.ts';
-import { recover, type Recovered } from './recovery.ts';
+import {
+  checkSources,
+  isSourceOf,
+  outgrowsCopy,
+  plainOwnerOf,
+  sourceOf,
+  shortHash,
+  withOwnName,
+} from './plain-totals.ts';
+import { type NodeIdOptions, recover, type Recovered } from './recovery.ts';
 import { Rescue } from './rescue.ts';
 import { SNAPSHOT_TEMPORARY } from './snapshot.ts';
 import { MIN_LOG_BYTES, Snapshotter } from './snapshotter.ts';
 import { WriteAheadLog } from './write-ahead-log.ts';
 
-interface DiskStoreOptions {
+interface DiskStoreOptions extends NodeIdOptions {
   readonly files: Files;
   /** The path of the data directory, for the log. Simulated files have none. */
   readonly path?: string;
-  /**
-   * The value of `--node-id`. An existing directory must have this node id, and a new one gets it. If it is undefined,
-   * any existing directory is accepted, and a new one gets `node-1`.
-   */
-  readonly nodeId: string | undefined;
   readonly limits: StoreLimits;
   /** The size that the write-ahead log must reach before a snapshot replaces its old segments. */
   readonly minLogBytes?: number;
@@ -160,9 +162,10 @@ export class DiskStore implements Store {
    * are corrupt or belong to another node.
    */
   static async open(options: DiskStoreOptions): Promise<DiskStore> {
-    const { files, nodeId, limits, random, warn, afterThisTurn, clock } = options;
+    const { files, nodeId, isTriedOut, limits, random, warn, afterThisTurn, clock } = options;
     const found = await recover(files, {
       nodeId,
+      isTriedOut,
       limits,
       newSuffix: () => randomSuffix(random.next()),
       warn,
@@ -339,26 +342,18 @@ export class DiskStore implements Store {
     const { nodeId, otherMembers } = this;
     const owner = this.#plainOwner;
     const held = nodesOf(this, this.#groupCommit.stateOf(key) ?? zero);
-    const next = judgeMerge(this.#identity, owner, { key, parts: shown, source, held });
+    const theirs = { nodes: shown, source };
+    checkSources(nodeId, key, { nodes: held, source: sourceOf(nodeId, owner, key, held) }, theirs);
+    const isOutgrown = outgrowsCopy(this.#identity, held, theirs);
     const parts = withOwnName(this.#identity, owner, key, shown);
     if (parts.has(LOWER_BOUND) && otherMembers?.exist) return this.#mergeInCluster(key, parts, otherMembers);
     const isTakingOver = isSourceOf(nodeId, source) && this.#isPlainIdUnused();
-    let state = this.#merge(key, parts, this.#options.limits.maxNodes, isTakingOver ? source : undefined);
-    if (next === 'move') state = this.#movePlainTotal(key, state, held.get(nodeId) ?? 0);
-    if (next !== undefined) {
+    const state = this.#merge(key, parts, this.#options.limits.maxNodes, isTakingOver ? source : undefined);
+    if (isOutgrown) {
       noteOutgrown(this.#identity, [[nodeId, key]]);
       this.#groupCommit.batchOf(key)?.outgrown.push([nodeId, key]);
     }
     return this.#whenStored(key, state);
-  }
-
-  /** Counts this directory's total under the plain node id again, under a random replica id. Throws an ApiError. */
-  #movePlainTotal(key: string, state: CounterState, total: number): CounterState {
-    if (this.#identity.suffix === 1) this.#changeIdentity(this.#nextIdentity());
-    const moved = incremented(this.#identity, state, total);
-    if (moved === undefined) throw overflow(key);
-    this.#groupCommit.openBatch().set(key, moved);
-    return moved;
   }
 
   /** Merges parts with a lower bound, and stores a total in place of that bound (see cluster/lower-bounds.ts). */
@@ -388,8 +383,7 @@ export class DiskStore implements Store {
   }
 
   sourceOf({ key, nodes }: NamedCounter): string | undefined {
-    const owner = this.#plainOwner;
-    return nodes.has(this.nodeId) && owner?.outgrown.has(key) === false ? owner.source : undefined;
+    return sourceOf(this.nodeId, this.#plainOwner, key, nodes);
   }
 
   /**

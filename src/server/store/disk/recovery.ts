@@ -15,7 +15,7 @@ import { nodesOf } from '../../../common/crdt/counter-state.ts';
 import { type Identity, firstIdentity, noteOutgrown, replicaIdOf } from '../../../common/crdt/replica-id.ts';
 import type { Files } from '../../../common/runtime/files.ts';
 import { emptyLog, type Log } from './write-ahead-log.ts';
-import { originalOwnerOf } from './plain-totals.ts';
+import { plainOwnerOf } from './plain-totals.ts';
 import type { LogRecord, StoredIdentity } from './record.ts';
 import { replayLog, replaySnapshot } from './replay.ts';
 import { segmentName } from './segment.ts';
@@ -43,12 +43,18 @@ export interface Recovered extends Committed {
   readonly isCopy: boolean;
 }
 
-interface RecoveryOptions {
+/** The settings that decide the node id. An existing directory, a copy and a restored backup always keep theirs. */
+export interface NodeIdOptions {
   /**
-   * The value of `--node-id`. An existing directory must have this node id, and a new one gets it. If it is undefined,
-   * any existing directory is accepted, and a new one gets `node-1`.
+   * The value of `--node-id`. An existing directory must have this node id, and a new one gets it. If it is undefined, a
+   * new directory gets a random node id, because a merge hides counts if two directories share a name.
    */
   readonly nodeId: string | undefined;
+  /** Whether a new directory gets `node-1` instead of a random node id, as the examples in the manual show it. */
+  readonly isTriedOut?: boolean | undefined;
+}
+
+interface RecoveryOptions extends NodeIdOptions {
   readonly limits: IdempotencyLimits & VisitorLimits;
   /** Logs an event that is unusual but not an error. */
   readonly warn: Warn;
@@ -57,7 +63,6 @@ interface RecoveryOptions {
   readonly pause: () => Promise<void>;
 }
 
-const DEFAULT_NODE_ID = 'node-1';
 /**
  * The log's clock continues from the latest time in the log, unless that time has reached this limit of 150 years.
  * Releases before 1.1.8 began a log at the time of the system clock, which may have been far in the future, and the time
@@ -75,7 +80,7 @@ export async function recover(files: Files, options: RecoveryOptions): Promise<R
   const names = await files.list();
   const replayed = await replayLog(files, names, limits, pause);
   const { counters, idempotencyRecords, visitors, latestMs } = replayed;
-  const stored: StoredIdentity = replayed.identity ?? firstIdentity(nodeId ?? DEFAULT_NODE_ID);
+  const stored: StoredIdentity = replayed.identity ?? firstIdentity(nodeId ?? newNodeId(options));
   if (nodeId !== undefined && nodeId !== stored.nodeId) {
     throw new Error(
       `the data directory belongs to node '${stored.nodeId}', not '${nodeId}': start that node, or use another directory`,
@@ -119,7 +124,9 @@ export async function recover(files: Files, options: RecoveryOptions): Promise<R
     identity = {
       ...firstIdentity(identity.nodeId, newSuffix()),
       original: carriedOverAs(identity),
-      plainOwner: originalOwnerOf(identity, newest.head.directory, foundIn),
+      // A backup from a release without sources does not name its original. Its totals still must not be hidden, so the
+      // restored directory gets a source of its own.
+      plainOwner: plainOwnerOf(identity, newest.head.directory) ?? plainOwnerOf(identity, foundIn),
     };
     warn(
       `the data directory is a copy or was restored from one: continuing as ${replicaIdOf(identity.nodeId, identity.suffix)}`,
@@ -143,6 +150,9 @@ export async function recover(files: Files, options: RecoveryOptions): Promise<R
     isCopy,
   };
 }
+
+const newNodeId = ({ isTriedOut, newSuffix }: RecoveryOptions): string =>
+  isTriedOut === true ? 'node-1' : `node-${newSuffix().toString(36)}`;
 
 async function fingerprintOf(files: Files, name: string): Promise<string> {
   const file = await files.open(name);

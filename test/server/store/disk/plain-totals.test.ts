@@ -1,8 +1,6 @@
-/** Tests merges between standalone stores that all have the node id `node-1`. */
+/** Tests merges between standalone stores, which have the node id `node-1` unless a test says otherwise. */
 import { createReadStream } from 'node:fs';
-import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { LOWER_BOUND } from '../../../../src/common/crdt/counter-state.ts';
 import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
 import { MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 import { orRefusal, SimDiskStore } from '../../../support/store/sim-disk-store.ts';
@@ -32,21 +30,9 @@ const refusalOf = (to: SimDiskStore, { key, nodes, source }: State) =>
 const show = async (from: SimDiskStore, to: SimDiskStore, key = 'k') =>
   mergeInto(to, await stateOf(from, key));
 
-/** Returns a state with its plain total under the name of its source, as the refusal advises if nothing else helps. */
-const renamed = (state: State): State => ({
-  ...state,
-  nodes: new Map(
-    [...state.nodes].map(([name, total]) => [name === 'node-1' ? (state.source ?? name) : name, total]),
-  ),
-});
-
-/** Merges a counter, and follows the advice of a refusal. Resolves with the value. */
-async function showAsAdvised(from: SimDiskStore, to: SimDiskStore, key = 'k') {
-  const result = await show(from, to, key);
-  if (result !== 'same_node_id') return result;
-  const isReversed = (await show(to, from, key)) !== 'same_node_id';
-  return isReversed ? show(from, to, key) : mergeInto(to, renamed(await stateOf(from, key)));
-}
+/** Merges a counter without its source, as an export does. */
+const showWithoutSource = async (from: SimDiskStore, to: SimDiskStore, key = 'k') =>
+  mergeInto(to, { ...(await stateOf(from, key)), source: undefined });
 
 async function restoredFrom(sim: SimDiskStore) {
   const files = new MemoryFiles();
@@ -71,61 +57,55 @@ const moves: Record<string, (sim: SimDiskStore) => Promise<SimDiskStore>> = {
   'a restore from its backup': restoredFrom,
 };
 
-test('a merge of a smaller total from another directory is refused and changes nothing, and the other direction gives the sum', async () => {
-  const [a, b] = [await storeWith({ k: 5 }), await storeWith({ k: 3 })];
-  expect([await show(b, a), a.nodes('k')]).toEqual(['same_node_id', { 'node-1': 5 }]);
-  expect([await show(a, b), await show(b, a)]).toEqual([8, 8]);
-});
-
-test('a store that has counted accepts the larger totals of several counters in a row, and gets each sum', async () => {
-  const [a, b] = [await storeWith({ k: 5, l: 6 }), await storeWith({ k: 3, l: 1 })];
-  expect([await show(a, b, 'k'), await show(a, b, 'l')]).toEqual([8, 7]);
-});
-
 test.each([
   [5, 3],
   [3, 5],
   [4, 4],
 ])(
-  'two stores that have counted %i and %i get the sum by following the refusals, and keep it after restarts',
+  'a store that has counted %i refuses the %i of another directory, and changes nothing',
   async (ofA, ofB) => {
-    for (const isAFirst of [true, false]) {
-      let [a, b] = [await storeWith({ k: ofA, l: ofB }), await storeWith({ k: ofB, l: ofA })];
-      if (!isAFirst) [a, b] = [b, a];
-      for (const key of ['k', 'l']) expect(await showAsAdvised(b, a, key)).toBe(8);
-      [a, b] = [
-        await SimDiskStore.begin(a.files.crash(nothing)),
-        await SimDiskStore.begin(b.files.crash(nothing)),
-      ];
-      for (const key of ['k', 'l']) expect([await show(a, b, key), await show(b, a, key)]).toEqual([8, 8]);
-    }
+    const [a, b] = [await storeWith({ k: ofA }), await storeWith({ k: ofB })];
+    await b.run(b.merge('k', { third: 1 }));
+    expect([await show(b, a), a.nodes('k'), a.replicaId]).toEqual([
+      'same_node_id',
+      { 'node-1': ofA },
+      'node-1',
+    ]);
   },
 );
 
-test('if two stores with equal totals merge the earlier state of each other, exactly one of them accepts', async () => {
-  const [a, b] = [await storeWith({ k: 4 }), await storeWith({ k: 4 })];
-  const [ofA, ofB] = [await stateOf(a), await stateOf(b)];
-  for (let round = 0; round < 2; round++)
-    expect(new Set([await mergeInto(a, ofB), await mergeInto(b, ofA)])).toEqual(new Set([8, 'same_node_id']));
+test('the refusal names the counter and the node id, the case in which to leave out the source, and the steps for two disks', async () => {
+  const [a, b] = [await storeWith({ k: 5 }), await storeWith({ k: 3 })];
+  expect(await refusalOf(a, await stateOf(b))).toMatch(
+    /"k" as node-1.* copy or a restored backup .* leave out "source".* own node id .*backups\.md#two-disks/,
+  );
 });
 
-test('a store that has moved its equal total does not move it again when the other total grows', async () => {
-  const [one, two] = [await storeWith({ k: 4 }), await storeWith({ k: 4 })];
-  const [moved, other] = (await show(one, two)) === 8 ? [two, one] : [one, two];
-  await show(other, moved);
-  await other.run(other.add('k'));
-  expect(await show(other, await SimDiskStore.begin(moved.files.crash(nothing)))).toBe(9);
+test('two stores with the same node id merge the counters that only one of them has counted, again and again', async () => {
+  const [a, b] = [await storeWith({ k: 5 }), await storeWith({ l: 3 })];
+  for (const more of [0, 1, 2]) {
+    expect([await show(a, b, 'k'), await show(b, a, 'k')]).toEqual([5 + more, 5 + more]);
+    expect([await show(b, a, 'l'), await show(a, b, 'l')]).toEqual([3 + more, 3 + more]);
+    await a.run(a.add('k'));
+    await b.run(b.add('l'));
+  }
 });
 
-test('equal totals are refused in both directions if they come with a lower bound', async () => {
-  const [a, b] = [await storeWith({ k: 4 }), await storeWith({ k: 4 })];
-  const bounded = (state: State) => ({ ...state, nodes: new Map(state.nodes).set(LOWER_BOUND, 100) });
-  expect(await mergeInto(a, bounded(await stateOf(b)))).toBe('same_node_id');
-  expect(await mergeInto(b, bounded(await stateOf(a)))).toBe('same_node_id');
+test('a counter that has no total under the node id is accepted, whatever its source', async () => {
+  const [a, b] = [await storeWith({ k: 5 }), await storeWith({ k: 3 })];
+  const nodes = new Map(Object.entries({ 'node-1': 0, third: 2 }));
+  expect(await mergeInto(a, { ...(await stateOf(b)), nodes })).toBe(7);
+});
+
+test('a response that arrives after a newer one changes nothing', async () => {
+  const [a, b] = [await storeWith({ k: 5 }), await storeWith({ other: 1 })];
+  const late = await stateOf(a);
+  await a.run(a.add('k', 2));
+  expect([await show(a, b), await mergeInto(b, late)]).toEqual([7, 7]);
 });
 
 test.each(Object.entries(moves))(
-  'after %s, a store accepts its own earlier state, and gets the sum with a smaller, equal or larger total',
+  'after %s, a store accepts its own earlier state, and is refused with a smaller, equal or larger total of another directory',
   async (_, move) => {
     for (const ofB of [3, 5, 7]) {
       const original = await storeWith({ k: 4 });
@@ -134,107 +114,84 @@ test.each(Object.entries(moves))(
       const a = await move(await move(original));
       const b = await storeWith({ k: ofB });
       expect(await mergeInto(a, earlier)).toBe(5);
-      for (let round = 0; round < 2; round++)
-        expect([await showAsAdvised(b, a), await showAsAdvised(a, b)]).toEqual([5 + ofB, 5 + ofB]);
+      expect([await show(b, a), await show(a, b)]).toEqual(['same_node_id', 'same_node_id']);
     }
   },
 );
 
-test('once a total has been renamed, its growth is refused under the old name instead of counting twice', async () => {
-  const [a, b] = [await storeWith({ k: 5 }), await storeWith({ k: 3 })];
-  expect(await mergeInto(a, renamed(await stateOf(b)))).toBe(8);
-  expect([await show(a, b), await showAsAdvised(a, b)]).toEqual(['same_node_id', 8]);
-  await b.run(b.add('k', 10));
-  const onlyPlain = { ...(await stateOf(b)), nodes: new Map([['node-1', 13]]) };
-  expect([await mergeInto(a, onlyPlain), await showAsAdvised(b, a)]).toEqual(['same_node_id', 18]);
+test.each(Object.entries(moves))(
+  'after %s, a store that has moved its total aside for a larger one keeps merging with the store of that total',
+  async (_, move) => {
+    const [a, moved] = [await storeWith({ k: 5 }), await storeWith({ k: 3 })];
+    expect(await showWithoutSource(a, moved)).toBe(8);
+    const b = await move(moved);
+    await a.run(a.add('k', 10));
+    await b.run(b.add('k', 100));
+    expect([await show(b, a), await show(a, b)]).toEqual([118, 118]);
+  },
+);
+
+test('a total that another store holds under the name of its source does not count twice when it returns', async () => {
+  const a = await storeWith({ k: 3 });
+  const { source = '' } = await stateOf(a);
+  expect([await a.run(a.merge('k', { [source]: 3, third: 5 })), a.nodes('k')]).toEqual([
+    8,
+    { 'node-1': 3, third: 5 },
+  ]);
+});
+
+test('a total that has been moved aside does not count again when it returns under the name of its source', async () => {
+  const a = await storeWith({ k: 3 });
+  const { source = '' } = await stateOf(a);
+  expect(await a.run(a.merge('k', { 'node-1': 5 }))).toBe(8);
+  expect(await a.run(a.merge('k', { [source]: 3 }))).toBe(8);
+});
+
+test('a restored store gets its own later total back from a store that holds it under the name of its source', async () => {
+  const restored = await restoredFrom(await storeWith({ k: 1 }));
+  const { source = '' } = await stateOf(restored);
+  expect(await restored.run(restored.merge('k', { [source]: 3, third: 5 }))).toBe(8);
 });
 
 test('a total that has been merged with its source does not count again when it comes without one, as in an export', async () => {
-  const all: Record<string, number>[] = [{}, { other: 1 }, { k: 3 }];
+  const all: Record<string, number>[] = [{}, { other: 1 }];
   for (const counts of all) {
     const [a, b] = [await storeWith({ k: 5 }), await storeWith(counts)];
-    const sum = await show(a, b);
-    expect([sum, await b.run(b.merge('k', { 'node-1': 5 }))]).toEqual([5 + (counts['k'] ?? 0), sum]);
+    expect([await show(a, b), await showWithoutSource(a, b)]).toEqual([5, 5]);
   }
 });
 
 test("a restored store that has got another server's total through its original does not pass that total off as its own", async () => {
   const [a, b] = [await storeWith({ k: 3 }), await storeWith({ k: 5 })];
   const restored = await restoredFrom(a);
-  expect([await show(b, a), await show(a, restored), await show(restored, b)]).toEqual([8, 8, 8]);
+  expect(await showWithoutSource(b, a)).toBe(8);
+  expect([await show(a, restored), await show(restored, b)]).toEqual([8, 8]);
 });
 
-test('a store that is restored to a time before a merge in both directions, and then counts, is told to leave out the source, which gives the sum', async () => {
-  const [a, b] = [await storeWith({ k: 3 }), await storeWith({ k: 5 })];
-  const restored = await restoredFrom(a);
-  expect([await show(b, a), await show(a, b)]).toEqual([8, 8]);
-  await restored.run(restored.add('k', 2));
-  expect(await refusalOf(restored, await stateOf(b))).toMatch(
-    /smaller total is 3\. If both counters already include .* leave out "source"/,
-  );
-  expect(await mergeInto(restored, { ...(await stateOf(b)), source: undefined })).toBe(10);
-  expect([await show(restored, b), await show(b, restored)]).toEqual([10, 10]);
-});
-
-test("a store that is restored from a backup without a source, and then counts, is told to merge its original's later state without the source, which gives the sum", async () => {
+test('a store that is restored from a backup without a source and its original refuse each other, and get the sum without the source', async () => {
   const key = 'shop/orders';
   const [restored, original] = [await restoredFromEarlierRelease(), await storeWith({ [key]: 3 + 5 })];
   await restored.run(restored.add(key, 2));
-  const saved = await stateOf(original, key);
-  expect(await refusalOf(restored, saved)).toMatch(
-    /smaller total is 3\..* a backup of the other directory, leave out "source"/,
-  );
-  expect(await mergeInto(restored, { ...saved, source: undefined })).toBe(10);
+  for (const [from, to] of [
+    [restored, original],
+    [original, restored],
+  ] as const) {
+    expect([await show(from, to, key), await showWithoutSource(from, to, key)]).toEqual(['same_node_id', 10]);
+  }
 });
 
 test('a restored store that has merged its own export still refuses to hide its total', async () => {
   const [restored, b] = [await restoredFrom(await storeWith({ k: 3 })), await storeWith({ k: 5 })];
   await restored.run(restored.merge('k', { 'node-1': 3 }));
-  expect(await refusalOf(restored, await stateOf(b))).toMatch(/rename "node-1" to "node-1~[\w-]{12}" in/);
-  expect(await showAsAdvised(b, restored)).toBe(8);
+  expect(await show(b, restored)).toBe('same_node_id');
 });
 
-test('a store that is restored to a time before a merge in one direction gets the sum again by following the refusals', async () => {
-  const [a, b] = [await storeWith({ k: 3 }), await storeWith({ k: 5 })];
-  const restored = await restoredFrom(a);
-  expect([await show(b, a), await showAsAdvised(b, restored)]).toEqual([8, 8]);
-});
-
-test.each([2, 3, 5])(
-  'a store that is restored from a backup without a source gets the sum with a total of %i, in both directions',
-  async (ofB) => {
-    const key = 'shop/orders';
-    for (const isRestoredFirst of [true, false]) {
-      const stores = [await restoredFromEarlierRelease(), await storeWith({ [key]: ofB })] as const;
-      const [a, b] = isRestoredFirst ? stores : [stores[1], stores[0]];
-      expect([await showAsAdvised(a, b, key), await showAsAdvised(b, a, key)]).toEqual([3 + ofB, 3 + ofB]);
-    }
-  },
-);
-
-test('no store moves a total that equals the one from a backup without a source, because the backup may be its own', async () => {
-  const key = 'shop/orders';
-  // The order of two sources is random, so one pair of stores could be refused by chance.
-  for (let round = 0; round < 20; round++) {
-    const [restored, original] = [await restoredFromEarlierRelease(), await storeWith({ [key]: 3 })];
-    expect(await show(restored, original, key)).toBe('same_node_id');
-    expect(await show(original, restored, key)).toBe('same_node_id');
-  }
-});
-
-test('a restored store gets its own later total back from a store that has renamed it', async () => {
-  const [a, b] = [await storeWith({ k: 1 }), await storeWith({ k: 5 })];
-  const restored = await restoredFrom(a);
-  await a.run(a.add('k', 2));
-  await mergeInto(b, renamed(await stateOf(a)));
-  expect(await mergeInto(restored, renamed(await stateOf(b)))).toBe(8);
-});
-
-test('a restored store catches up with a later state of its original without counting twice', async () => {
+test('a restored store catches up with a later state of its original without counting twice, and still protects that total', async () => {
   const original = await storeWith({ k: 5 });
   const restored = await restoredFrom(original);
   await original.run(original.add('k', 2));
   expect(await show(original, restored)).toBe(7);
+  expect(await show(await storeWith({ k: 9 }), restored)).toBe('same_node_id');
 });
 
 test.each(Object.entries(moves))(
@@ -256,28 +213,19 @@ test('a new disk takes the saved states of a lost disk in any order, and counts 
   expect([await a.run(a.add('k')), await show(lost, a)]).toEqual([6, 6]);
 });
 
-test('a new disk that has already counted adds a larger saved state of a lost disk to its own count', async () => {
-  const saved = await stateOf(await storeWith({ k: 5 }));
-  const a = await storeWith({ k: 2 });
-  expect([await mergeInto(a, saved), await mergeInto(a, saved)]).toEqual([7, 7]);
-});
-
 test.each([
   [5, 3],
   [3, 5],
-])('an empty store that collects %i and then %i from two stores gets their sum', async (ofA, ofB) => {
+])('an empty store that has collected %i from one store refuses %i from another', async (ofA, ofB) => {
   const [a, b, collector] = [await storeWith({ k: ofA }), await storeWith({ k: ofB }), await storeWith({})];
-  expect([await show(a, collector), await show(b, collector), await showAsAdvised(b, collector)]).toEqual([
-    ofA,
-    'same_node_id',
-    8,
-  ]);
+  expect([await show(a, collector), await show(b, collector)]).toEqual([ofA, 'same_node_id']);
 });
 
-test('a store that was filled from an export refuses to hide a smaller total of another store', async () => {
-  const [a, b] = [await storeWith({}), await storeWith({ k: 3 })];
-  await a.run(a.merge('k', { 'node-1': 5 }));
-  expect([await show(b, a), await showAsAdvised(b, a)]).toEqual(['same_node_id', 8]);
+test('a store that has counted keeps its own source when it merges from another directory, also after a new replica id', async () => {
+  const [a, b] = [await storeWith({ k: 5 }), await storeWith({ l: 3, m: 1 })];
+  const { source } = await stateOf(a);
+  expect([await show(b, a, 'l'), (await stateOf(a)).source]).toEqual([3, source]);
+  expect([await show(b, a, 'm'), (await stateOf(a)).source]).toEqual([1, source]);
 });
 
 test('a store that was filled from an export accepts a later state of the exported store', async () => {
@@ -302,67 +250,4 @@ test('a new disk that gets its lost total back from a store with another node id
   await show(await storeWith({ k: 5 }), b);
   const a = await storeWith({});
   expect([await show(b, a), (await stateOf(a)).source]).toEqual([8, undefined]);
-});
-
-test('two stores that count, restart and merge as advised in any order end with the exact sums', async () => {
-  const at = fc.constantFrom(0 as const, 1 as const);
-  const key = fc.constantFrom('k' as const, 'l' as const);
-  const step = fc.oneof(
-    fc.record({ at, key, amount: fc.integer({ min: 1, max: 2 }) }),
-    fc.record({ at, key }),
-    fc.record({ at }),
-  );
-  await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 20, size: 'max' }), async (steps) => {
-      const stores: [SimDiskStore, SimDiskStore] = [await storeWith({}), await storeWith({})];
-      const sums = { k: 0, l: 0 };
-      for (const each of steps) {
-        const [sim, other] = [stores[each.at], stores[each.at === 0 ? 1 : 0]];
-        if ('amount' in each) {
-          await sim.run(sim.add(each.key, each.amount));
-          sums[each.key] += each.amount;
-        } else if ('key' in each) await showAsAdvised(other, sim, each.key);
-        else stores[each.at] = await SimDiskStore.begin(sim.files.crash(nothing));
-      }
-      const [a, b] = stores;
-      for (const name of ['k', 'l'] as const)
-        expect([await showAsAdvised(a, b, name), await showAsAdvised(b, a, name)]).toEqual([
-          sums[name],
-          sums[name],
-        ]);
-    }),
-    { numRuns: 60, seed: 1 },
-  );
-});
-
-test('among restores of earlier backups, a merge that follows the refusals counts each increment of both stores once', async () => {
-  // Each increment is a different power of two, so the bits of a total show which increments that total includes.
-  const bitsOf = ({ nodes }: State) => [...nodes.values()].reduce((bits, total) => bits | total, 0);
-  const step = fc.record({
-    at: fc.constantFrom(0 as const, 1 as const),
-    action: fc.constantFrom('add', 'merge', 'back up', 'restore'),
-  });
-  await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 16, size: 'max' }), async (steps) => {
-      const stores: [SimDiskStore, SimDiskStore] = [await storeWith({ k: 1 }), await storeWith({ k: 2 })];
-      const backups: [SimDiskStore, SimDiskStore] = [
-        await restoredFrom(stores[0]),
-        await restoredFrom(stores[1]),
-      ];
-      for (const [index, { at, action }] of steps.entries()) {
-        const [to, from] = [stores[at], stores[at === 0 ? 1 : 0]];
-        if (action === 'add') await to.run(to.add('k', 4 << index));
-        else if (action === 'back up') backups[at] = await restoredFrom(to);
-        else if (action === 'restore') stores[at] = await restoredFrom(backups[at]);
-        if (action !== 'merge') continue;
-        const [ours, theirs] = [await stateOf(to), await stateOf(from)];
-        const advice = String(await refusalOf(to, theirs));
-        const smaller = Number(/smaller total is (\d+)/.exec(advice)?.[1]);
-        const isInBoth = (bitsOf(ours) & bitsOf(theirs) & smaller) === smaller;
-        const merged = isInBoth ? mergeInto(to, { ...theirs, source: undefined }) : showAsAdvised(from, to);
-        expect(await merged).toBe(bitsOf(ours) | bitsOf(theirs));
-      }
-    }),
-    { numRuns: 150, seed: 1 },
-  );
 });

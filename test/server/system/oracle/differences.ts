@@ -38,20 +38,7 @@ export interface Difference<Subject> {
 }
 
 /** The differences for a request that is sent twice (see requests.ts). */
-export const ofRequests: readonly Difference<Case>[] = [
-  {
-    note: 'A POST that increments gets 400 `invalid_query` for every query parameter that it does not take',
-    explains: ({ operation: { route }, added }, { now }) => {
-      const taken = route === 'POST /counters/incr' ? /^\?(?:_|token$)/ : /^\?(?:_|(?:token|amount|once)$)/;
-      return (
-        /^POST .*\/incr/.test(route) &&
-        added.some(({ name }) => name.startsWith('?') && !taken.test(name) && !/idempoten/i.test(name)) &&
-        now.statuses.every((status) => status === '400 invalid_query') &&
-        now.counted === 0
-      );
-    },
-  },
-];
+export const ofRequests: readonly Difference<Case>[] = [];
 
 /** The differences for a request that is repeated after an event, such as a restart (see sequences.ts). */
 export const ofSequences: readonly Difference<Sequence>[] = [];

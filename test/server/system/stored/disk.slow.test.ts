@@ -3,14 +3,16 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { ClusterFile } from '../../../../src/server/cluster/cluster-file.ts';
+import { objectFrom, textFrom } from '../../../support/json.ts';
 import { run, temporaryDirectory } from '../../../support/process/program.ts';
-import type { ServerProcess } from '../../../support/process/server-process.ts';
+import { jsonOf, type ServerProcess } from '../../../support/process/server-process.ts';
 import { nobody } from '../../../support/process/servers.ts';
 import { MemoryFiles } from '../../../support/store/memory-files.ts';
 import {
   copyOf,
   countersOf,
   expectedCounters,
+  expectedOf,
   expectWhole,
   FIXTURES,
   MAIN_TOKEN,
@@ -31,18 +33,46 @@ test.each([
   'disk-1.1.7',
   'disk-1.1.25-killed',
   'disk-1.1.25-stopped',
+  'disk-2.0.0',
 ])('the data directory %s opens with all its totals, and no retry counts again', (fixture) =>
   expectWhole(fixture, ['--data-dir', copyOf(`${fixture}/data`)]),
 );
 
-test.each(['backup-0.2.0', 'backup-1.1.25'])(
+/** Restores the backup of a fixture, and resolves with the new data directory. */
+async function restore(fixture: string): Promise<string> {
+  const directory = join(temporaryDirectory(), 'data');
+  const backup = join(FIXTURES, fixture, 'counters.backup');
+  const restored = await run('sh', ['-c', '"$0" restore "$1" < "$2"', SERVER, directory, backup]);
+  expect(restored).toMatchObject({ status: 0 });
+  return directory;
+}
+
+test.each(['backup-0.2.0', 'backup-1.1.25', 'backup-2.0.0'])(
   '%s is restored with all its totals, and no retry counts again',
-  async (fixture) => {
-    const directory = join(temporaryDirectory(), 'data');
-    const backup = join(FIXTURES, fixture, 'counters.backup');
-    const restored = await run('sh', ['-c', '"$0" restore "$1" < "$2"', SERVER, directory, backup]);
-    expect(restored).toMatchObject({ status: 0 });
-    await expectWhole(fixture, ['--data-dir', directory]);
+  async (fixture) => expectWhole(fixture, ['--data-dir', await restore(fixture)]),
+);
+
+test.each([
+  { fixture: 'disk-2.0.0', directoryOf: (fixture: string) => Promise.resolve(copyOf(`${fixture}/data`)) },
+  { fixture: 'backup-2.0.0', directoryOf: restore },
+])(
+  '$fixture knows which totals are its own, so no moved or renamed total of the other node-1 counts twice',
+  async ({ fixture, directoryOf }) => {
+    const server = await serve(['--data-dir', await directoryOf(fixture)]);
+    const { authorization } = server;
+    for (const state of expectedOf(fixture, 'states').map(objectFrom))
+      expect(jsonOf(await server.get(`/counter/sync/${textFrom(state['key'])}`, authorization))).toEqual(
+        state,
+      );
+    const statuses: Record<string, number> = {};
+    for (const state of expectedOf(fixture, 'twin').map(objectFrom)) {
+      const key = textFrom(state['key']);
+      statuses[key] = (await server.post(`/counter/merge/${key}`, state, authorization)).status;
+      // An export of the other server has no source.
+      await server.post(`/counter/merge/${key}`, { nodes: state['nodes'] }, authorization);
+    }
+    expect(statuses).toEqual({ equal: 200, moved: 200, renamed: 409, unmerged: 409 });
+    expect(await countersOf(server)).toEqual(expectedCounters(fixture));
   },
 );
 

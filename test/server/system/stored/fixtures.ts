@@ -32,7 +32,10 @@ export async function serve(store: readonly string[]): Promise<ServerProcess> {
   return server;
 }
 
-const expectedOf = (fixture: string, field: 'counters' | 'retries'): readonly unknown[] =>
+export const expectedOf = (
+  fixture: string,
+  field: 'counters' | 'retries' | 'states' | 'twin',
+): readonly unknown[] =>
   listFrom(objectFrom(parseJson(readFileSync(join(FIXTURES, fixture, 'expected.json'), 'utf8')))[field]);
 
 type Counters = readonly ReturnType<typeof counterFrom>[];

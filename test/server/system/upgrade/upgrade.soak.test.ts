@@ -14,13 +14,13 @@ const CLIENTS = scaled(16, 4);
 const MORE = scaled(200, 40);
 
 test.skipIf(!hasLastRelease)(
-  `a cluster of the last release is upgraded one server at a time under load, and counts each increment exactly once${lastReleaseSuffix}`,
+  `a cluster of the last release, in which one member has no --node-id, is upgraded one server at a time under load, and counts each increment exactly once${lastReleaseSuffix}`,
   async () => {
     const ports = [await freePort(), await freePort(), await freePort()];
     const peers = ports.map((port) => `127.0.0.1:${port}`).join();
     const settings = ports.map((port, n) => ({
-      args: ['--port', String(port), '--node-id', `node-${n + 1}`, '--peers', peers],
-      env: { CLUSTER_KEY: 'the-key-of-the-upgraded-cluster' },
+      args: ['--port', String(port), '--peers', peers],
+      env: { CLUSTER_KEY: 'the-key-of-the-upgraded-cluster', NODE_ID: n === 0 ? '' : `node-${n + 1}` },
     }));
     const servers = await Promise.all(settings.map((each) => startServer({ ...each, ...serverOf('last') })));
     const load = new Load({ clients: CLIENTS, targets: () => servers, arePeers: true });
@@ -34,6 +34,7 @@ test.skipIf(!hasLastRelease)(
     }
     await load.end();
     await eventually(() => Promise.all(servers.map((server) => load.check(server))));
+    expect((await servers[0]?.get('/health'))?.body).toContain('"node_id":"node-1"');
   },
 );
 
