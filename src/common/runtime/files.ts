@@ -13,8 +13,11 @@ export interface Files {
   read(name: string): Promise<Buffer>;
   /** The content of a file of any length, in pieces of at most `maxBytes`, or a megabyte. Rejects if it does not exist. */
   pieces(name: string, maxBytes?: number): AsyncIterable<Buffer>;
-  /** Resolves with the length of a file in bytes, or with undefined if the file or the directory does not exist. */
-  sizeOf(name: string): Promise<number | undefined>;
+  /**
+   * Returns the length of a file in bytes, or undefined if the file or the directory does not exist. This is synchronous
+   * because every commit calls it, and the system answers from memory in a fraction of the time that a thread would need.
+   */
+  sizeOf(name: string): number | undefined;
   /** Opens a file at its end, creating it if it does not exist. */
   open(name: string): Promise<AppendFile>;
   /** Renames a file, replacing any file of that name. */
@@ -35,11 +38,6 @@ export interface AppendFile {
   sync(): Promise<void>;
   /** Appends and syncs in one call, which is cheaper on some systems. */
   appendSynced(bytes: Uint8Array): Promise<void>;
-  /**
-   * Returns how many names the file has, which is 0 after it has been deleted, and its length in bytes. This is
-   * synchronous because the system answers from memory, in a fraction of the time that a thread would need.
-   */
-  status(): { readonly links: number; readonly bytes: number };
   close(): Promise<void>;
 }
 

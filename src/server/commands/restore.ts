@@ -29,7 +29,7 @@ is still running.
 If the server has a token, add -H "Authorization: Bearer TOKEN" to curl below.
 
 Try it:
-  (set -C; curl -f http://localhost:8080/backup > counters.backup) &&
+  (set -C; umask 077; curl -f http://localhost:8080/backup > counters.backup) &&
     g-counter-server restore restored < counters.backup &&
     g-counter-server --data-dir restored --port 0 --disable-discovery`;
 

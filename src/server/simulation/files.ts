@@ -51,11 +51,6 @@ export class Directory {
     return 'a removed file';
   }
 
-  /** Returns the number of names that a file has. */
-  linksTo(inode: Inode): number {
-    return [...this.#names.values()].filter((named) => named === inode).length;
-  }
-
   /** Creates, renames or removes files. The change is atomic: a crash either keeps all of it or loses all of it. */
   change(change: NameChange): void {
     apply(change, this.#names);
@@ -248,7 +243,7 @@ export class SimulatedFiles implements Files {
     for (let at = 0; at < bytes.length; at += PIECE_BYTES) yield bytes.subarray(at, at + PIECE_BYTES);
   }
 
-  async sizeOf(name: string): Promise<number | undefined> {
+  sizeOf(name: string): number | undefined {
     return this.directory.has(name) ? this.directory.at(name).size : undefined;
   }
 
@@ -274,7 +269,6 @@ export class SimulatedFiles implements Files {
         await append(bytes);
         await sync();
       },
-      status: () => ({ links: this.directory.linksTo(inode), bytes: inode.size }),
       close: () => Promise.resolve(),
     };
   }

@@ -6,6 +6,7 @@ import { shellWord } from '../../../src/common/runtime/quoting.ts';
 import { textOf } from '../../support/docs/documents.ts';
 import { blocksOf } from '../../support/docs/markdown.ts';
 import { installedEnv } from '../../support/docs/operator.ts';
+import { eventually } from '../../support/eventually.ts';
 import { counterFrom } from '../../support/json.ts';
 import { Program, run, temporaryDirectory } from '../../support/process/program.ts';
 import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
@@ -23,11 +24,12 @@ async function shell(cwd: string, command: string, env: NodeJS.ProcessEnv = {}) 
   });
 }
 
-/** Puts `directory` in the place of a server's own, adds 20 to `n`, and resolves with the name of the rescued file. */
+/** Adds 20 to `n`, puts `directory` in the place of the server's own, and resolves with the name of the rescued file. */
 async function replace(server: ServerProcess, directory: string) {
+  await server.increment('n', 20);
   renameSync(server.dataDir, `${server.dataDir}.original`);
   renameSync(directory, server.dataDir);
-  await server.increment('n', 20);
+  expect((await server.post('/counter/incr/n')).status).toBe(503);
   return (await server.until(() => /rescued-\w+\.backup/.exec(server.stderr)))[0];
 }
 
@@ -59,6 +61,37 @@ test('a server reports its replaced directory, and the next start changes nothin
   expect(readdirSync(server.dataDir)).toEqual(before);
   await shell(cwd, /run (.*) and use/.exec(String(next.notes[0]?.['message']))?.[1] ?? 'false');
   expect((await (await startServer({ dataDir: join(cwd, 'NEW-DIR') })).read('n')).value).toBe(20);
+});
+
+test.each([
+  ['is deleted while a hard link keeps it', 'mkdir ../copy && ln *.log ../copy && rm *.log'],
+  ['is renamed', 'mv counters-000001.log old.log'],
+  ['is moved with its directory', 'mv ../data ../moved'],
+])(
+  'a server acknowledges no increment after its log %s, because the next start would not find it',
+  async (_, command) => {
+    const server = await startServer();
+    await server.increment('n', 20);
+    await shell(server.dataDir, command);
+    expect((await server.post('/counter/incr/n')).status).toBe(503);
+    expect((await server.get('/health')).body).toContain('is missing');
+    expect((await server.read('n')).value).toBe(20);
+  },
+);
+
+test('a server keeps counting while hard links to its files come and go, and when its moved directory is back', async () => {
+  const server = await startServer();
+  await shell(server.dataDir, 'mkdir ../copy && ln *.log ../copy');
+  expect(await server.increment('n')).toBe(1);
+  await shell(server.dataDir, 'rm -r ../copy');
+  expect(await server.increment('n')).toBe(2);
+  const retry = { 'idempotency-key': 'third' };
+  renameSync(server.dataDir, `${server.dataDir}.moved`);
+  expect((await server.post('/counter/incr/n', { amount: 1 }, retry)).status).toBe(503);
+  renameSync(`${server.dataDir}.moved`, server.dataDir);
+  await eventually(async () => expect(await server.increment('n', 1, retry)).toBe(3));
+  await server.kill('SIGTERM');
+  expect((await (await server.restart()).read('n')).value).toBe(3);
 });
 
 test.each([

@@ -1,11 +1,12 @@
 /** Tests the server as a process: its command line, its environment variables, signals and its log. */
 import { spawnSync } from 'node:child_process';
-import { chmodSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { hasIpv6 } from '../../support/process/host-names.ts';
 import { parseJson } from '../../../src/common/runtime/json.ts';
 import { serverHelp } from '../../../src/server/commands/server-options.ts';
+import { eventually } from '../../support/eventually.ts';
 import { objectFrom } from '../../support/json.ts';
 import { errorOf } from '../../support/http/api-error.ts';
 import { nobody } from '../../support/process/servers.ts';
@@ -104,6 +105,35 @@ describe('the data directory', () => {
     expect([server.dataDir, join(root, 'restored')].map(modeOf)).toEqual([0o700, 0o700]);
     expect(modeOf(join(root, 'new'))).toBe(modeOf(join(root, 'usual')));
   });
+
+  test.each([
+    ['022', 0o640],
+    ['002', 0o660],
+  ])(
+    'with the umask %s, other users get no permission on a log, a snapshot, a rescued file or a restored log',
+    async (umask, mode) => {
+      const [dataDir, restored] = [temporaryDirectory(), temporaryDirectory()];
+      const args = ['-c', `umask ${umask} && exec bin/g-counter-server --port 0 --data-dir "$0"`, dataDir];
+      const server = await startServer({ isBare: true, launcher: 'sh', args });
+      const modesIn = (directory: string, pattern: RegExp) =>
+        readdirSync(directory)
+          .filter((name) => pattern.test(name))
+          .map((name) => modeOf(join(directory, name)));
+      await server.increment('k');
+      await eventually(() => expect(modesIn(dataDir, /^counters.*\.(?:log|json)$/)).toEqual([mode, mode]));
+
+      rmSync(join(dataDir, 'counters-000001.log'));
+      await server.post('/counter/incr/k');
+      const [rescued] = await server.until(() => /rescued-\w+\.backup/.exec(server.stderr));
+      await run('sh', [
+        '-c',
+        `umask ${umask} && bin/g-counter-server restore "$0" < "$1"`,
+        restored,
+        join(dataDir, rescued),
+      ]);
+      expect([...modesIn(dataDir, /^rescued/), ...modesIn(restored, /^counters/)]).toEqual([mode, mode]);
+    },
+  );
 
   test('the data directory keeps its mode if it exists', async () => {
     const dataDir = temporaryDirectory();

@@ -22,9 +22,9 @@
  * segment is in place, and that no file has the name of the next one. If either is in doubt, it checks every segment
  * too. A rotation can therefore add a segment beside those of another log, but does not overwrite any of them.
  *
- * A commit is only acknowledged if the open segment still has a name and its full length. Otherwise the log is *lost*,
- * which counts as a missing directory. Some file systems report odd link counts, so the file that has the segment's name
- * decides: the log is only lost if there is no such file, or if that file lacks the commit.
+ * A commit is only acknowledged if the data directory has a file with the name of the open segment, and that file is long
+ * enough to hold the commit. Otherwise the log is *lost*, which counts as a missing directory. The open file itself proves
+ * nothing, because it can have been moved, or be kept by a hard link elsewhere, and the next start looks for it by name.
  *
  * Refusing a healthy server would be worse than missing a replacement, so these things prove nothing:
  *
@@ -39,7 +39,7 @@
  * into it.
  */
 import { DecodeError, NewerVersionError } from '../../../common/runtime/decode.ts';
-import type { AppendFile, Files } from '../../../common/runtime/files.ts';
+import type { Files } from '../../../common/runtime/files.ts';
 import { CorruptFile, payloadStartsWith, scanFrames } from './frame.ts';
 import { decodeRecord, encodeRecord, type SegmentHead } from './record.ts';
 import { segmentName, segmentNumber } from './segment.ts';
@@ -66,10 +66,10 @@ export class DirectoryError extends Error {
   }
 }
 
-/** The open segment has been deleted or cut short, so the server's memory may hold the only copy of its counts. */
+/** The open segment has been deleted, moved or cut short, so the server's memory may hold the only copy of its counts. */
 export class LostLogError extends DirectoryError {
   constructor(segment: number) {
-    super('missing', segment, 'has been deleted or truncated');
+    super('missing', segment, 'has been deleted, moved or truncated');
   }
 }
 
@@ -118,15 +118,13 @@ export class DirectoryCheck {
   }
 
   /**
-   * Resolves with undefined if a commit that has brought the open segment `file` to a length of `bytes` may be
-   * acknowledged. `newest` is the number of that segment. Never rejects.
+   * Resolves with undefined if a commit that has brought the open segment to a length of `bytes` may be acknowledged.
+   * `newest` is the number of that segment. Never rejects.
    */
-  async inspectCommit(file: AppendFile, newest: number, bytes: number): Promise<DirectoryError | undefined> {
+  async inspectCommit(newest: number, bytes: number): Promise<DirectoryError | undefined> {
     let namedBytes: number;
     try {
-      const open = file.status();
-      if (open.links > 0 && open.bytes === bytes) return undefined;
-      namedBytes = (await this.#files.sizeOf(segmentName(newest))) ?? 0;
+      namedBytes = this.#files.sizeOf(segmentName(newest)) ?? 0;
     } catch {
       return undefined;
     }

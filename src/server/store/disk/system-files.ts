@@ -3,7 +3,7 @@
  *
  * Apart from lock.ts, the disk store does all its I/O through this interface, so tests can substitute a simulated disk.
  */
-import { constants, createReadStream, fdatasync, fstatSync, type Stats, write } from 'node:fs';
+import { constants, createReadStream, fdatasync, statSync, write } from 'node:fs';
 import { mkdir, open, readFile, readdir, rename, rm, stat } from 'node:fs/promises';
 import * as paths from 'node:path';
 import { type AppendFile, type Files, orClose } from '../../../common/runtime/files.ts';
@@ -24,7 +24,13 @@ export async function openDirectory(relative: string): Promise<Files> {
       return readFile(at(name));
     },
     pieces: (name, maxBytes = PIECE_BYTES) => piecesOf(at(name), maxBytes),
-    sizeOf: async (name) => (await statIfPresent(at(name)))?.size,
+    sizeOf(name) {
+      try {
+        return statSync(at(name)).size;
+      } catch (error) {
+        return undefinedIfAbsent(error);
+      }
+    },
     async open(name) {
       await checkFile(at(name));
       return openFile(at(name));
@@ -40,15 +46,15 @@ export async function openDirectory(relative: string): Promise<Files> {
 
 /** Rejects if a path exists but is not a file: reading a pipe, for example, would wait for ever. */
 async function checkFile(path: string): Promise<void> {
-  const stats = await statIfPresent(path);
+  const stats = await stat(path).catch(undefinedIfAbsent);
   if (stats?.isFile() === false) throw new Error(`${path} is not a file: move it out of the data directory`);
 }
 
-const statIfPresent = (path: string): Promise<Stats | undefined> =>
-  stat(path).catch((error: unknown) => {
-    if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ENOTDIR') return undefined;
-    throw error;
-  });
+/** Returns undefined if an error means that a path does not exist, and throws any other error. */
+function undefinedIfAbsent(error: unknown): undefined {
+  if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ENOTDIR') return undefined;
+  throw error;
+}
 
 const PIECE_BYTES = 2 ** 20;
 
@@ -96,11 +102,17 @@ const SYNCED =
     ? constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND | constants.O_DSYNC
     : undefined;
 
+/**
+ * Other users get no permission on a new file, because its directory may be open to them. The umask decides what the
+ * group gets, so that a directory can be shared through a group.
+ */
+const FILE_MODE = 0o660;
+
 /** Opens a file for appending. Writes go to the file descriptor directly, which is faster than using the FileHandle. */
 async function openFile(path: string): Promise<AppendFile> {
-  const handle = await open(path, 'a');
+  const handle = await open(path, 'a', FILE_MODE);
   const { ino, birthtimeNs } = await orClose(handle, handle.stat({ bigint: true }));
-  const synced = SYNCED === undefined ? handle : await orClose(handle, open(path, SYNCED));
+  const synced = SYNCED === undefined ? handle : await orClose(handle, open(path, SYNCED, FILE_MODE));
   const sync = (): Promise<void> =>
     new Promise((resolve, reject) => fdatasync(handle.fd, (error) => (error ? reject(error) : resolve())));
   return {
@@ -110,10 +122,6 @@ async function openFile(path: string): Promise<AppendFile> {
     async appendSynced(bytes) {
       await append(synced.fd, bytes);
       if (synced === handle) await sync();
-    },
-    status() {
-      const { nlink, size } = fstatSync(handle.fd);
-      return { links: nlink, bytes: size };
     },
     async close() {
       await handle.close();

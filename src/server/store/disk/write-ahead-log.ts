@@ -338,8 +338,7 @@ export class WriteAheadLog {
 
   /** A record that fails this check does not become part of `#log`, so a repair leaves it out. */
   async #checkCommit(bytes: number): Promise<void> {
-    assert(this.#file !== undefined, 'a record has just been appended');
-    this.#directoryError = await this.#directory.inspectCommit(this.#file, this.newest, bytes);
+    this.#directoryError = await this.#directory.inspectCommit(this.newest, bytes);
     if (this.#directoryError !== undefined) throw this.#directoryError;
   }
 

@@ -67,13 +67,13 @@ describe.each(Object.entries(kinds))('%s', (_, create) => {
     expect(await files.list()).toEqual([]);
   });
 
-  test('report their length while they are open, and that they have no name after they have been removed', async () => {
+  test('have a length while they are open, and none after they have been removed', async () => {
     const files = await create();
     const file = await files.open('a');
     await file.appendSynced(Buffer.from('one'));
-    expect([file.status(), await files.sizeOf('a')]).toEqual([{ links: 1, bytes: 3 }, 3]);
+    expect(files.sizeOf('a')).toBe(3);
     await files.remove('a');
-    expect([file.status(), await files.sizeOf('a')]).toEqual([{ links: 0, bytes: 3 }, undefined]);
+    expect(files.sizeOf('a')).toBeUndefined();
     await file.close();
   });
 

@@ -1,6 +1,5 @@
 /** Tests a store whose open log is deleted, truncated or replaced while it runs. */
 import { describe, expect, test } from 'vitest';
-import type { AppendFile } from '../../../../src/common/runtime/files.ts';
 import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
 import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
@@ -93,26 +92,11 @@ test('if a longer log of another server overwrites the open log, the next increm
   expect(await rescuedValue(sim, files)).toBe(1);
 });
 
-/** Files on a file system that gives wrong answers about open files. */
-class OddFiles extends MemoryFiles {
-  status: AppendFile['status'] = () => ({ links: 0, bytes: 0 });
-
-  override async open(name: string) {
-    return { ...(await super.open(name)), status: () => this.status() };
-  }
-}
-
-const failing = (): never => {
-  throw new DiskError('EIO');
-};
-
-test.each([
-  ['reports no links and no length for an open file', () => {}],
-  ['cannot report on an open file', (files: OddFiles) => (files.status = failing)],
-  ['reports no links, and cannot look at the directory', (files: OddFiles) => (files.sizeOf = failing)],
-])('a healthy store keeps counting on a file system that %s', async (_, prepare) => {
-  const files = new OddFiles();
-  prepare(files);
+test('a healthy store keeps counting on a file system that cannot report the length of a file', async () => {
+  const files = new MemoryFiles();
+  files.sizeOf = () => {
+    throw new DiskError('EIO');
+  };
   const sim = await SimDiskStore.begin(files, { minLogBytes: 500 });
   for (let n = 1; n <= 50; n++) {
     expect(await sim.run(sim.add('n'))).toBe(n);

@@ -1,6 +1,6 @@
 /** Tests that data directories which choose their own node ids never hide each other's counts. */
 import * as fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { assert, expect, test } from 'vitest';
 import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
 import { MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
@@ -71,7 +71,8 @@ test('servers without --node-id that count, merge in any order, crash, lose thei
         };
 
         for (const { action, at, other, key, amount } of steps) {
-          const sim = servers[at % size] ?? expect.unreachable();
+          const sim = servers[at % size];
+          assert(sim !== undefined);
           const [state, backup] = [saved[other % saved.length], backups[other % backups.length]];
           if (action === 'add') {
             await sim.run(sim.add(key, amount));
