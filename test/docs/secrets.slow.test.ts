@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { CHECK, commandsUnder, installedEnv } from '../support/docs/operator.ts';
+import { CHECK, commandsUnder, FUNCTIONS, installedEnv } from '../support/docs/operator.ts';
 import { add, startPrivate, Terminal, TOKEN } from '../support/docs/terminal.ts';
 import { Program, temporaryDirectory } from '../support/process/program.ts';
 import { startServer } from '../support/process/server-process.ts';
@@ -32,6 +32,26 @@ test.each([
   writeFileSync(file, content);
   const server = await startServer({ args: ['--token-file', file] });
   const exit = await terminal.paste(server, `token=$(first_token < token)\n${CHECK}`, { token: '' });
+  expect(exit).toMatchObject({ status: 0, stdout: expect.stringContaining('"value":0,') });
+});
+
+test('gcurl leaves stdin to its caller, so a body from a pipe arrives', async () => {
+  const server = await startPrivate();
+  const command = `echo '{"amount":5}' | gcurl -fsS -H 'Content-Type: application/json' -d @- "$url/counter/incr/k"`;
+  expect((await new Terminal().paste(server, command)).stdout).toContain('"new_value":5');
+});
+
+test('first_token also reads a file that is its argument', async () => {
+  const terminal = new Terminal();
+  writeFileSync(join(terminal.directory, 'token'), `# production\n${TOKEN}\n`);
+  expect((await terminal.paste(await startPrivate(), 'first_token token < /dev/null')).stdout).toBe(
+    `${TOKEN}\n`,
+  );
+});
+
+test('the functions of "Check a server" replace aliases with their names', async () => {
+  const commands = `alias gcurl='echo cloud' first_token='head -n 1'\n${FUNCTIONS}\n${CHECK}`;
+  const exit = await new Terminal().paste(await startPrivate(), commands);
   expect(exit).toMatchObject({ status: 0, stdout: expect.stringContaining('"value":0,') });
 });
 
