@@ -37,7 +37,7 @@ export const accessFlags = {
   ),
   isInsecure: flag.toggle(
     '--insecure',
-    'start without a token although others can reach the server, through --host or --allow-host. Anybody can then ' +
+    'run without a token although others can reach the server, through --host, --allow-host or a proxy. Anybody can then ' +
       'read and change its counters, and change its cluster',
   ),
 };

@@ -1,8 +1,7 @@
 /**
  * Access control: checks a request's token, `Host` header and origin.
  *
- * If the server has a token, writing requires a token, and without `--public` so does reading. Without a token, only
- * clients on this machine may change the cluster or download a backup. A server on a loopback address refuses unknown
+ * If the server has a token, writing requires a token, and without `--public` so does reading. Without a token, the server refuses what a proxy has forwarded, and only clients on this machine may change the cluster or download a backup. A server on a loopback address refuses unknown
  * host names, to prevent DNS rebinding. Web pages of other origins may only use the server if `--allow-origin` lists
  * them.
  */
@@ -23,7 +22,7 @@ export interface Access {
   readonly tokens: Tokens | undefined;
   /** Whether `--public` is set, so that readers need no token although the server has one. */
   readonly isPublic?: boolean;
-  /** Whether `--insecure` is set, so that other machines may use the `local` routes of a server without a token. */
+  /** Whether `--insecure` is set, so that proxies and other machines may use a server without a token. */
   readonly isInsecure: boolean;
   /** The origins whose pages may use the server, or `*` for all. */
   readonly allowedOrigins: readonly string[];
@@ -224,18 +223,29 @@ export function withMaxAmounts(grant: Grant, increments: readonly Increment[]): 
 const permits = ({ keyOrPrefix, isPrefix }: Permission, key: string): boolean =>
   isPrefix ? key.startsWith(keyOrPrefix) : key === keyOrPrefix;
 
-/**
- * Protects the administrative routes of a server that has no token. Throws an ApiError unless the request comes from
- * this machine. A proxy on this machine also connects from a loopback address, so a request that says that it has been
- * forwarded is not local.
- */
-function checkLocal(access: Access, { socket, headers }: IncomingMessage): void {
-  if (access.tokens !== undefined || access.isInsecure) return;
-  const isForwarded = headers.forwarded !== undefined || headers['x-forwarded-for'] !== undefined;
-  if (isLoopback(socket.remoteAddress ?? '') && !isForwarded) return;
+/** Whether a server is only meant for its own machine, because nothing else protects it. */
+const isLocalOnly = ({ tokens, isInsecure }: Access): boolean => tokens === undefined && !isInsecure;
+
+/** Protects the administrative routes of a server that has no token. Throws an ApiError for a request from elsewhere. */
+function checkLocal(access: Access, { socket }: IncomingMessage): void {
+  if (!isLocalOnly(access) || isLoopback(socket.remoteAddress ?? '')) return;
   throw new ApiError(
     'not_local',
-    'this server has no token, so it only accepts this request from its own machine, and not through a proxy; see --token-file',
+    'this server has no token, so it only accepts this request from its own machine; see --token-file',
+  );
+}
+
+/**
+ * Throws an ApiError if a server without a token gets a request that a proxy has forwarded. A proxy on this machine
+ * connects from a loopback address, so only its headers show that the caller can be anybody. No other header counts,
+ * because the proxies of development servers add some, such as `X-Forwarded-Host`, to local requests.
+ */
+export function checkNotForwarded(access: Access, { headers }: IncomingMessage): void {
+  const isForwarded = headers.forwarded !== undefined || headers['x-forwarded-for'] !== undefined;
+  if (!isForwarded || !isLocalOnly(access)) return;
+  throw new ApiError(
+    'not_local',
+    'this server has no token, so it refuses requests that a proxy has forwarded: start it with --token-file, or with --insecure to let anybody change its counters',
   );
 }
 

@@ -158,7 +158,8 @@ export const watch = route('GET /counters/watch', {
     description:
       'A stream of server-sent events that lasts until the client disconnects. The `data` of each event is a `Counter` with ' +
       'its current value, so a repeated event is harmless. A `reset` event tells the client to list the counters, because ' +
-      'only later changes follow. Every stream begins with `reset`, unless it can resume from `Last-Event-ID`.',
+      'only later changes follow. Every stream begins with `reset`, unless it can resume from `Last-Event-ID`. ' +
+      'On a private server, only the main token gets event ids and can resume.',
     headers: {
       'Last-Event-ID': {
         schema: { type: 'string' },
@@ -178,9 +179,11 @@ export const watch = route('GET /counters/watch', {
     },
     errors: ['starting', 'removed', 'too_many_watchers', ...storeErrors.changesAfter],
   },
-  async handle(context, { request, beginStream, query, grantNow }) {
+  async handle(context, { request, beginStream, query, grant, grantNow }) {
+    const hasIds = grant === 'everything';
     const checkAllowed = (): void => {
-      checkReadAll(grantNow(), query.prefix);
+      // A stream with ids shows something of every counter, so its token must stay able to read them all.
+      checkReadAll(grantNow(), hasIds ? '' : query.prefix);
       checkNotOut(context.state);
     };
     checkAllowed();
@@ -195,6 +198,7 @@ export const watch = route('GET /counters/watch', {
     try {
       await watchers.add(context.store, {
         prefix: query.prefix,
+        hasIds,
         lastEventId,
         begin: () => beginStream(headers),
         checkAllowed,

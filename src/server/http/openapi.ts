@@ -185,6 +185,7 @@ const generalErrors: readonly ErrorCode[] = [
   'timeout',
   'expectation_failed',
   'unknown_host',
+  'not_local',
   'too_many_requests',
   'head_too_large',
   'internal',
@@ -210,7 +211,6 @@ function codesOf(route: Route, words: RouteDocs): Set<ErrorCode> {
   if (body !== undefined) codes.push(...bodyErrors, ...body.shape.errors);
   if (route.hasStrictQuery) codes.push('invalid_query');
   if (access !== undefined) codes.push('unauthorized', 'forbidden');
-  if (access === 'local') codes.push('not_local');
   if (method === 'POST') codes.push('foreign_origin');
   if (needs !== undefined) codes.push('starting');
   if (needs === 'cluster') codes.push('not_supported');

@@ -6,6 +6,7 @@
  * refuse a typo of a declared name.
  */
 import { didYouMean } from '../../common/runtime/near-miss.ts';
+import { excerpt } from '../../common/runtime/quoting.ts';
 import { ApiError } from '../store/api-error.ts';
 import { fieldFrom } from './body.ts';
 import type { Shape, ValuesOf } from './shape.ts';
@@ -58,14 +59,21 @@ export function queryFrom(search: string, declared: Parameters = {}, isStrict = 
   return values;
 }
 
+/** A strict query has a parameter that its route does not take. The server also logs the message. */
+export class UnknownParameterError extends ApiError {
+  constructor(word: string, declared: Parameters) {
+    super(
+      'invalid_query',
+      `the query has the unknown parameter '${excerpt(word)}'; this request only takes ${Object.keys(declared).join(', ')}, and ignores names that begin with _`,
+    );
+  }
+}
+
 /** Throws an ApiError unless `word` names a declared parameter, or begins with the underscore of a caller's own label. */
 function checkIsKnown(word: string, declared: Parameters): void {
   if (Object.hasOwn(declared, word) || word.startsWith('_')) return;
   if (Object.values(declared).some(({ spellings }) => spellings?.test(word))) return;
-  throw new ApiError(
-    'invalid_query',
-    `the query has the unknown parameter '${word}'; this request only takes ${Object.keys(declared).join(', ')}, and ignores names that begin with _`,
-  );
+  throw new UnknownParameterError(word, declared);
 }
 
 function isTypoOf(name: string, word: string): boolean {

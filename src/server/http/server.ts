@@ -2,7 +2,7 @@
  * Serves HTTP: checks every request and passes it to its route.
  *
  * The server listens before there is a store, and until then responds that it is starting. Every request passes the
- * same checks in the same order: syntax, `Host` header, path, method, origin, token and local address. Every error
+ * same checks in the same order: syntax, `Host` header, forwarding headers, path, method, origin, token and local address. Every error
  * response has the same format. When the server stops, it first finishes the pending requests.
  */
 import {
@@ -18,11 +18,20 @@ import type { TLSSocket } from 'node:tls';
 import { isLoopback } from '../cluster/address.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { Clock } from '../../common/runtime/clock.ts';
+import type { Log } from '../../common/runtime/log.ts';
 import type { TlsMaterial } from '../../common/runtime/tls-material.ts';
 import { ApiError, type ErrorCode } from '../store/api-error.ts';
 import type { Store } from '../store/store.ts';
 import type { LifeState } from '../life.ts';
-import { type Access, admit, checkHost, checkOrigin, corsHeaders, preflightHeaders } from './access.ts';
+import {
+  type Access,
+  admit,
+  checkHost,
+  checkNotForwarded,
+  checkOrigin,
+  corsHeaders,
+  preflightHeaders,
+} from './access.ts';
 import { maxMergeBytesOf } from './body.ts';
 import { Boundary } from './boundary.ts';
 import { ClientErrors } from './client-error.ts';
@@ -30,9 +39,11 @@ import { peer } from './cluster-routes.ts';
 import { Connections } from './connections.ts';
 import { OVERLOADED } from './errors.ts';
 import type { Metrics } from './metrics.ts';
+import { UnknownParameterError } from './query.ts';
 import { errorReply, jsonReply, type Reply } from './reply.ts';
 import type { Context, Exchange, Route } from './route.ts';
 import { routeOf } from './routes.ts';
+import { health } from './server-routes.ts';
 import { authorityOf, type Target, targetFrom } from './target.ts';
 import { allowHalfClose } from './tls-ending.ts';
 import { type RequestKind, SMALL_RESPONSE_BYTES, Transfers } from './transfers.ts';
@@ -63,6 +74,8 @@ export interface ServerOptions {
   readonly metrics: Metrics;
   /** Called after each response, with its method, path, status and duration. */
   readonly onRequest: (method: string, path: string, status: number, durationMs: number) => void;
+  /** Logs a problem that the operator can fix. */
+  readonly warn: Log;
   /** Called with unexpected errors. */
   readonly onError: (error: unknown) => void;
 }
@@ -99,6 +112,9 @@ const NO_TUNNEL = new ApiError('method_not_allowed', 'this is not a proxy: CONNE
   allow: 'GET, HEAD, POST',
 });
 
+/** Anybody who may increment can cause a warning about an unknown parameter, so it must not be able to fill the log. */
+const WARNING_INTERVAL_MS = 3_600_000;
+
 function refuse(code: ErrorCode, reason: string): never {
   throw new ApiError(code, reason);
 }
@@ -122,6 +138,8 @@ export class HttpServer {
   /** Undefined while the server starts. */
   #served: Served | undefined;
   #isStopping = false;
+  /** The time of the last warning about an unknown parameter. */
+  #warnedMs = -Infinity;
   /** Whether other machines can reach the server. This is only known once it listens, because `--host` can be a name. */
   #isReachable = false;
 
@@ -293,6 +311,7 @@ export class HttpServer {
     try {
       reply = await this.#answer(request, response, target, found);
     } catch (error) {
+      if (error instanceof UnknownParameterError) this.#warnOf(error);
       reply = this.#replyTo(error, request);
     }
     // A view counts although its method is GET.
@@ -321,6 +340,7 @@ export class HttpServer {
     // Peers may know this server by any name. A page that uses DNS rebinding gains nothing, because it cannot sign.
     const needsSignature = access.hasClusterKey && found?.route === peer && method === peer.method;
     if (!needsSignature) checkHost(access, authority, this.#isReachable);
+    if (!needsSignature && found?.route !== health) checkNotForwarded(access, request);
     if (found === undefined) {
       const hint = /^\/(?:counter|badge|views)\/.*\//.test(path) ? ': a slash in a key is written %2F' : '';
       throw new ApiError('not_found', adviceFor(method, path) ?? `there is nothing at ${path}${hint}`);
@@ -355,6 +375,14 @@ export class HttpServer {
     // Node reports a write after the end of a response as an event, which would end the process without a listener.
     response.on('error', (error) => this.#boundary.fail(socket, error));
     return response.writeHead(200, headers);
+  }
+
+  /** Logs that increments are being refused, because the sender of a beacon never sees the response. */
+  #warnOf({ message }: UnknownParameterError): void {
+    const { clock, warn } = this.#options;
+    if (clock.nowMs() - this.#warnedMs < WARNING_INTERVAL_MS) return;
+    this.#warnedMs = clock.nowMs();
+    warn(`increments are being refused: ${message}. This warning appears at most once an hour`);
   }
 
   #replyTo(error: unknown, request: IncomingMessage): Reply | undefined {

@@ -6,6 +6,9 @@
  * A client that reconnects sends its last id, and resumes from there. If it has missed too much, it gets a `reset`
  * event instead, and must list the counters again.
  *
+ * Positions count the changes of all counters. So a client that may only read some counters gets no ids, and cannot
+ * probe the position with an id of its own either. It gets a `reset` at every connection.
+ *
  * Changes are sent in rounds, called ticks. The work per tick and the data buffered for a slow client are both limited.
  * Clients that were not served in one tick go first in the next.
  */
@@ -57,6 +60,8 @@ const MAX_CHUNK_EVENTS = 5000;
 interface Watch {
   /** Only counters whose keys begin with this prefix are watched. */
   readonly prefix: string;
+  /** Whether the client may know positions. If not, its events have no ids, and `lastEventId` is ignored. */
+  readonly hasIds: boolean;
   /** The `Last-Event-ID` header of a client that is reconnecting, or undefined for a new client. */
   readonly lastEventId: string | undefined;
   /** Sends the headers of the stream, and returns its response, or undefined if the request has had another answer. */
@@ -77,12 +82,14 @@ interface Events {
   readonly position: number;
 }
 
-/** A cache of encoded events by the sequence number of their change, so that each is encoded only once per round. */
+/** A cache of the encoded data of events by the sequence number of their change, so that each is encoded only once per round. */
 type Texts = Map<number, string>;
 
-interface Watcher {
+/** What decides the events that a client gets after a position. */
+type View = Pick<Watch, 'prefix' | 'hasIds'>;
+
+interface Watcher extends View {
   readonly response: ServerResponse;
-  readonly prefix: string;
   readonly checkAllowed: (() => void) | undefined;
   /** The sequence number up to which the client has been sent all changes, or undefined if it needs a `reset` event. */
   position: number | undefined;
@@ -123,12 +130,12 @@ export class Watchers {
       );
     }
     this.#store = store;
-    const { prefix, checkAllowed } = watch;
-    const position = this.#positionFrom(watch.lastEventId);
+    const { prefix, hasIds, checkAllowed } = watch;
+    const position = hasIds ? this.#positionFrom(watch.lastEventId) : undefined;
     this.#starting++;
     let events: Events;
     try {
-      events = await this.#eventsAfter(store, position, prefix);
+      events = await this.#eventsAfter(store, position, watch);
     } finally {
       this.#starting--;
     }
@@ -138,6 +145,7 @@ export class Watchers {
     const watcher: Watcher = {
       response,
       prefix,
+      hasIds,
       checkAllowed,
       position,
       drainedMs: nowMs,
@@ -173,7 +181,7 @@ export class Watchers {
 
   /**
    * Runs one round: sends new changes to each client until the limits on time or bytes are reached. Clients that have
-   * the same position and prefix share one encoded buffer.
+   * the same position and view share one encoded buffer.
    */
   async #sendChanges(store: WatchedStore): Promise<void> {
     const { clock } = this.#options;
@@ -187,14 +195,15 @@ export class Watchers {
       if (watcher.response.req.socket.destroyed) this.#watchers.delete(watcher);
       else if (this.#canTakeMore(watcher)) {
         if (clock.nowMs() - watcher.servedMs > LATE_MS) watcher.position = undefined;
-        const { position, prefix } = watcher;
-        let events = shared.get(`${position} ${prefix}`);
+        const { position, prefix, hasIds } = watcher;
+        const key = `${position} ${hasIds} ${prefix}`;
+        let events = shared.get(key);
         if (events === undefined) {
           if (encodedBytes > MAX_ENCODED_BYTES) continue;
-          events = await this.#eventsAfter(store, position, prefix, texts);
+          events = await this.#eventsAfter(store, position, watcher, texts);
           // The server may have begun to stop in the meantime, which has ended every stream.
           if (this.#isClosed) return;
-          shared.set(`${position} ${prefix}`, events);
+          shared.set(key, events);
           encodedBytes += events.bytes.length;
         }
         this.#watchers.delete(watcher);
@@ -249,23 +258,24 @@ export class Watchers {
   async #eventsAfter(
     store: WatchedStore,
     position: number | undefined,
-    prefix: string,
+    { prefix, hasIds }: View,
     texts: Texts = new Map(),
   ): Promise<Events> {
     const { bootId } = this.#options;
+    const idLine = (at: number): string => (hasIds ? `id: ${bootId}-${at}\n` : '');
     const changes = await store.changesAfter(position, prefix, MAX_CHUNK_EVENTS);
     if (changes.counters === undefined) {
-      const text = `event: reset\nid: ${bootId}-${changes.position}\ndata: {}\n\n`;
+      const text = `event: reset\n${idLine(changes.position)}data: {}\n\n`;
       return { bytes: Buffer.from(text), position: changes.position };
     }
     let text = '';
     for (const counter of changes.counters) {
-      let event = texts.get(counter.changedAt);
-      if (event === undefined) {
-        event = `id: ${bootId}-${counter.changedAt}\ndata: ${oneLine(counterJson(counter))}\n\n`;
-        texts.set(counter.changedAt, event);
+      let data = texts.get(counter.changedAt);
+      if (data === undefined) {
+        data = `data: ${oneLine(counterJson(counter))}\n\n`;
+        texts.set(counter.changedAt, data);
       }
-      text += event;
+      text += idLine(counter.changedAt) + data;
       if (text.length > MAX_CHUNK_CHARS) {
         return { bytes: Buffer.from(text), position: counter.changedAt };
       }

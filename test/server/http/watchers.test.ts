@@ -48,7 +48,12 @@ async function watch(prefix = ''): Promise<ServerResponse> {
       return changesAfter('n', counters, position, wanted, limit);
     },
   };
-  await watchers.add(store, { prefix, lastEventId: undefined, begin: () => response.writeHead(200) });
+  await watchers.add(store, {
+    prefix,
+    hasIds: true,
+    lastEventId: undefined,
+    begin: () => response.writeHead(200),
+  });
   return response;
 }
 
@@ -194,7 +199,12 @@ test('a stream gets no event after the stop has ended it, even if the store answ
       return changesAfter('n', counters, position, prefix, limit);
     },
   };
-  await watchers.add(store, { prefix: '', lastEventId: undefined, begin: () => response.writeHead(200) });
+  await watchers.add(store, {
+    prefix: '',
+    hasIds: true,
+    lastEventId: undefined,
+    begin: () => response.writeHead(200),
+  });
   change('k', 1);
   await pass(200);
   await new Promise((resolve) => setImmediate(resolve));

@@ -40,8 +40,13 @@ export class EventStream {
   }
 
   /** Opens a stream. Resolves when the headers of the response have arrived. */
-  static open(port: number, query = '', lastEventId?: string): Promise<EventStream> {
-    const headers = lastEventId === undefined ? {} : { 'last-event-id': lastEventId };
+  static open(
+    port: number,
+    query = '',
+    lastEventId?: string,
+    others: Readonly<Record<string, string>> = {},
+  ): Promise<EventStream> {
+    const headers = lastEventId === undefined ? others : { ...others, 'last-event-id': lastEventId };
     return new Promise((resolve, reject) => {
       const path = `/counters/watch${query}`;
       const asked = get({ host: '127.0.0.1', port, path, headers, agent: false }, (response) =>

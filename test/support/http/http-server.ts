@@ -79,6 +79,7 @@ export async function openHttpServer(
     afterThisTurn,
     metrics: new Metrics(),
     onRequest: () => {},
+    warn: () => {},
     onError: (error) => errors.push(error),
     ...options,
   });

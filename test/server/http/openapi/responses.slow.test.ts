@@ -18,7 +18,6 @@ import {
   accepting,
   acceptingIn,
   acceptingText,
-  isReachable,
   situations,
 } from './situations.ts';
 
@@ -54,15 +53,14 @@ async function passUntil(answered: Promise<unknown>, sim: SimCluster): Promise<v
 
 /** Sends a request to a server in the given situation, and returns the name of the response in the document. */
 async function responseIn(situation: Situation, example: Request, isOfCluster: boolean): Promise<string> {
-  const { timeouts, options, host, store, earlier, change = (request) => request } = situation;
+  const { timeouts, options, store, earlier, change = (request) => request } = situation;
   const cluster = isOfCluster ? await situation.cluster?.() : undefined;
-  const { server, port } = await openHttpServer(timeouts, options, host);
+  const { server, port } = await openHttpServer(timeouts, options);
   if (store !== undefined)
     server.serve({ store: await store, cluster: cluster?.one.cluster, state: situation.state ?? 'serving' });
   if (earlier !== undefined) await exchangeBytes({ port }, textOf(earlier));
   const asked = change(example);
-  const to = host === undefined ? { port } : { port, host };
-  const answered = exchangeBytes(to, typeof asked === 'string' ? asked : textOf(asked));
+  const answered = exchangeBytes({ port }, typeof asked === 'string' ? asked : textOf(asked));
   if (cluster !== undefined) await passUntil(answered, cluster.sim);
   const answer = firstResponse(await answered, false);
   await server.close();
@@ -78,6 +76,7 @@ async function responseIn(situation: Situation, example: Request, isOfCluster: b
 const ANY = 'GET /count';
 const OTHER_THAN_ANY = new Map([
   ['any 400 bad_request', 'GET /health'],
+  ['any 403 not_local', 'GET /openapi.json'],
   ['any 429 too_many_requests', 'GET /openapi.json'],
 ]);
 
@@ -87,7 +86,7 @@ const isStream = (name: string): boolean => name === 'GET /counters/watch 200';
 
 describe('the server can produce every response that the OpenAPI document lists', () => {
   const names = documentedResponses.filter((name) => !isStream(name));
-  test.for(names)('%s', async (name, { skip }) => {
+  test.for(names)('%s', async (name) => {
     const { request, code } = /^(?:any|other) /.test(name)
       ? { request: OTHER_THAN_ANY.get(name) ?? ANY, code: name.split(' ')[2] }
       : { request: name.split(' ').slice(0, 2).join(' '), code: name.split(' ')[3] };
@@ -96,7 +95,6 @@ describe('the server can produce every response that the OpenAPI document lists'
     const usual = acceptingIn.get(name) ?? (name.includes(' text/plain') ? acceptingText : accepting);
     const situation = code === undefined || usual === acceptingText ? usual : codeSituations.get(code);
     if (situation === undefined) throw new Error(`in which situation is there ${code}?`);
-    skip(code === 'not_local' && !isReachable, 'this machine has no address other than loopback');
     const isOfCluster = listFrom(operation.operation['tags']).includes('Cluster');
     expect(await responseIn(situation(), exampleOf(operation), isOfCluster)).toBe(name);
   });

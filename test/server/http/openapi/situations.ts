@@ -1,5 +1,4 @@
 /** The situations in which the server produces each response of the OpenAPI document, one for each error code. */
-import { networkInterfaces } from 'node:os';
 import { storeErrors } from '../../../../src/server/http/errors.ts';
 import type { ServerOptions, Timeouts } from '../../../../src/server/http/server.ts';
 import { Tokens } from '../../../../src/server/http/tokens.ts';
@@ -24,7 +23,6 @@ export interface TestedCluster {
 
 /** The configuration of a server, and the request to send to it. */
 export interface Situation {
-  readonly host?: string;
   readonly timeouts?: Partial<Timeouts>;
   readonly options?: Partial<ServerOptions>;
   /** Undefined while the server is starting. */
@@ -71,11 +69,6 @@ async function clusterOfOne(): Promise<TestedCluster> {
   const sim = new SimCluster();
   return { sim, one: sim.start({ maxPeers: 1 }) };
 }
-
-const [elsewhere] = Object.values(networkInterfaces())
-  .flatMap((addresses) => addresses ?? [])
-  .filter(({ family, internal }) => family === 'IPv4' && !internal)
-  .map(({ address }) => address);
 
 const access = {
   tokens: undefined,
@@ -213,10 +206,7 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
   not_a_peer: () => usual(withBody('{"id":"10.0.0.1:7000"}')),
   not_found: () => usual((request) => ({ ...request, path: '/nothing' })),
   not_json: () => usual(withHeaders({ 'content-type': 'application/xml' })),
-  not_local: () =>
-    elsewhere === undefined
-      ? accepting()
-      : { ...accepting(), host: elsewhere, options: { access: { ...access, host: elsewhere } } },
+  not_local: () => usual(withHeaders({ 'x-forwarded-for': '192.0.2.7' })),
   not_supported: () => ({
     store: usualStore({}, { backup: undefined, slots: undefined }),
   }),
@@ -276,6 +266,3 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
   unsupported_version: () =>
     usual(({ method, path }) => `${method} ${path} HTTP/2.0\r\nHost: localhost\r\n\r\n`),
 };
-
-/** Whether this machine has an address other than loopback, which is needed to provoke `not_local`. */
-export const isReachable = elsewhere !== undefined;

@@ -1,0 +1,34 @@
+/** Tests the warning about increments that are refused for an unknown query parameter. */
+import { expect, test } from 'vitest';
+import { systemClock } from '../../../src/common/runtime/system.ts';
+import { exchange, requestText } from '../../support/http/connection.ts';
+import { serveInProcess } from '../../support/http/serve-in-process.ts';
+import { startServer } from '../../support/process/server-process.ts';
+
+test('the log names the parameter for which an increment is refused, but not its value', async () => {
+  const server = await startServer();
+  expect((await server.post('/counter/incr/k?utm_source=private')).status).toBe(400);
+  await server.until(() => server.stderr.includes('being refused'));
+  expect(server.notes.filter(({ level }) => level === 'warning')).toMatchObject([
+    { message: expect.stringMatching(/^increments are being refused: .*'utm_source'/) },
+  ]);
+  expect(server.stderr).not.toContain('private');
+});
+
+test('callers can cause one short warning an hour, however many and long their parameters are, and a read causes none', async () => {
+  const warnings: string[] = [];
+  let skippedMs = 0;
+  const clock = { ...systemClock, nowMs: () => systemClock.nowMs() + skippedMs };
+  const { address } = await serveInProcess('TCP', {}, { clock, warn: (text) => warnings.push(text) });
+  const send = (method: string, path: string) =>
+    exchange(address, requestText(method, path, { connection: 'close' }));
+
+  await send('GET', '/counter/k?period=week');
+  expect(warnings).toEqual([]);
+  for (let n = 0; n < 5; n++) await send('POST', `/counter/incr/k?${'x'.repeat(10_000)}${n}=1`);
+  skippedMs = 3_000_000;
+  await send('POST', '/counters/incr?early=1');
+  skippedMs = 3_600_000;
+  await send('POST', '/increment?late=1');
+  expect(warnings).toEqual([expect.stringMatching(/^.{1,400}$/), expect.stringContaining("'late'")]);
+});
