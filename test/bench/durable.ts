@@ -1,7 +1,9 @@
 /**
- * Compares the rate of durable increments with the last release, alone and in a cluster of three, and measures how long
+ * Compares the rate of durable increments with the last release, alone and in a cluster of three, also while 100 clients watch, and measures how long
  * `POST /sync` takes: `npm run bench -- durable [ROUNDS]`.
  */
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { requestText } from '../support/http/connection.ts';
 import { serverOf, type Version } from '../support/process/last-release.ts';
 import { finish } from '../support/process/program.ts';
@@ -24,11 +26,31 @@ async function start(version: Version, size: number): Promise<ServerProcess> {
   return first;
 }
 
+/** Runs `measure` while this many connections watch all counters, and discard the events. */
+async function whileWatched<T>(
+  { port }: ServerProcess,
+  watchers: number,
+  measure: () => Promise<T>,
+): Promise<T> {
+  const sockets = Array.from({ length: watchers }, () => connect({ port, host: '127.0.0.1' }));
+  for (const socket of sockets) socket.write(requestText('GET', '/counters/watch'));
+  await Promise.all(sockets.map((socket) => once(socket, 'data')));
+  const result = await measure();
+  for (const socket of sockets) socket.destroy();
+  return result;
+}
+
 async function main(rounds = '11'): Promise<void> {
   let count = 0;
   const kinds = [
     { name: 'increments, 1 connection', connections: 1, request: anyAmong(1000) },
     { name: 'increments, 64 connections', connections: 64, request: anyAmong(1000) },
+    {
+      name: 'increments, 64 connections, 100 watchers',
+      connections: 64,
+      watchers: 100,
+      request: anyAmong(1000),
+    },
     {
       name: 'POST /sync, 1 connection',
       connections: 1,
@@ -37,8 +59,10 @@ async function main(rounds = '11'): Promise<void> {
   ];
   for (const size of [1, 3]) {
     const servers = [await start('current', size), await start('last', size)];
-    for (const { name, connections, request } of kinds) {
-      const measures = servers.map((server) => () => load(server, connections, ROUND_MS, request));
+    for (const { name, connections, watchers = 0, request } of kinds) {
+      const measures = servers.map(
+        (server) => () => whileWatched(server, watchers, () => load(server, connections, ROUND_MS, request)),
+      );
       await inTurns(2, measures);
       const [current = [], last = []] = await inTurns(Number(rounds), measures);
       const figure = `${round(medians(current).perSecond)}/s, ${ratio(current, last).toFixed(2)} of the last release`;

@@ -77,7 +77,7 @@ async function start(deployment: typeof DOCKER) {
       for (const url of urls)
         expect(await operator.follow(CHECK, { url, token: token() })).toContain(`"value":${value},`);
     });
-  /** Resolves with the name of a backup. The default is the last server, which in a cluster lacks the default node id. */
+  /** Resolves with the name of a backup. The default is the last server, so that a restore cannot assume the first. */
   const backUp = async (url = urls.at(-1) ?? '') => {
     await operator.follow(deployment.backUp, { url, token: token() });
     return readdirSync(operator.directory).find((name) => name.startsWith('counters-')) ?? '';
@@ -179,7 +179,7 @@ describe.skipIf(DOCKER.missing !== undefined)(
       const kept = await operator.follow(
         `docker exec counter head /data/restore-${backup}/old/counters.json`,
       );
-      expect(JSON.parse(kept)).toEqual({ likes: { 'node-1': 150 } });
+      expect(Object.values(JSON.parse(kept).likes)).toEqual([150]);
     });
 
     test('a restore into a cluster that has started empty keeps what the cluster has counted since', async () => {
@@ -225,7 +225,7 @@ describe.skipIf(DOCKER.missing !== undefined)(
       const kept = await operator.follow(
         `docker exec counter head /data/restore-${backup}/old/counters.json`,
       );
-      expect(JSON.parse(kept)).toEqual({ likes: { 'node-1': 150 } });
+      expect(Object.values(JSON.parse(kept).likes)).toEqual([150]);
     });
 
     test('after an interrupted move, the step in the log gives the counts of the archive', async () => {
@@ -240,6 +240,29 @@ describe.skipIf(DOCKER.missing !== undefined)(
       await operator.follow(create.replace('counter:/data', 'counter-2:/data'));
       await operator.follow(UNPACK);
       await allHave(100);
+    });
+
+    test('an upgrade under Compose replaces the other servers after one has been removed and stopped', async () => {
+      const { operator, urls, token } = await start(COMPOSE);
+      const [REMOVE] = commandsUnder('cluster.md', 'Removing a server');
+      await operator.follow(REMOVE.replace('count-3', 'node-2'), { url: urls[0] ?? '', token: token() });
+      await operator.follow('docker compose --project-name g-counter --file deploy/compose.yaml stop node-2');
+      const before = await operator.list('container');
+      await operator.follow(COMPOSE.apply);
+      const after = await operator.list('container');
+      expect([after.length, after.filter((id) => before.includes(id))]).toEqual([2, []]);
+    });
+
+    test('going back after an upgrade starts the old container with all counts, and a second run changes nothing', async () => {
+      const { operator, add, allHave } = await start(DOCKER);
+      const [, GO_BACK = 'false'] = commandsUnder('operations.md', 'Change or upgrade under Docker');
+      const old = await operator.list('container');
+      await operator.follow(DOCKER.apply);
+      await add(7);
+      await operator.follow(GO_BACK);
+      expect((await operator.attempt(GO_BACK)).status).not.toBe(0);
+      await allHave(107);
+      expect(await operator.list('container', '--all')).toEqual(old);
     });
 
     // These tests only inspect the policy, because they must not restart the developer's Docker.

@@ -1,11 +1,11 @@
 /** Runs the manual's check of a server, and starts servers with the secrets that the manual and deploy/ create. */
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { CHECK, commandsUnder, FUNCTIONS, installedEnv } from '../support/docs/operator.ts';
 import { add, startPrivate, Terminal, TOKEN } from '../support/docs/terminal.ts';
-import { Program, temporaryDirectory } from '../support/process/program.ts';
+import { Program, run, temporaryDirectory } from '../support/process/program.ts';
 import { startServer } from '../support/process/server-process.ts';
 import { nobody } from '../support/process/servers.ts';
 
@@ -122,3 +122,16 @@ describe.skipIf(!hasOpenssl)(`a server logs no warning${hasOpenssl ? '' : ' (ski
     expect(server.lines.filter((line) => !line.includes('"level":"info"'))).toEqual([]);
   });
 });
+
+test.skipIf(!hasOpenssl)(
+  'the commands for Prometheus add its token once, also if an earlier attempt has only created the token',
+  async () => {
+    const [commands] = commandsUnder('operations.md', 'Monitoring');
+    const cwd = temporaryDirectory();
+    writeFileSync(join(cwd, 'tokens'), 'blog read likes/', { mode: 0o644 });
+    writeFileSync(join(cwd, 'prometheus-token'), `${TOKEN}\n`);
+    expect(await run('sh', ['-ec', `${commands}\n${commands}`], { cwd })).toMatchObject({ status: 0 });
+    expect(readFileSync(join(cwd, 'tokens'), 'utf8')).toBe(`blog read likes/\n${TOKEN} read\n`);
+    expect(statSync(join(cwd, 'tokens')).mode & 0o007).toBe(0);
+  },
+);

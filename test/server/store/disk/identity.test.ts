@@ -124,7 +124,7 @@ describe('a server that has lost its disk', () => {
     expect(operations.filter((operation) => operation.startsWith('create'))).toEqual([]);
   });
 
-  test('twice keeps the totals of both lost disks, and adds its new increments to them', async () => {
+  test('keeps the totals of two earlier disks that had its node id, and adds its new increments to them', async () => {
     const lost = await SimDiskStore.begin(new MemoryFiles());
     await lost.run(lost.add('a', 7));
     await lost.run(lost.merge('a', { 'node-1': 100 }));

@@ -184,7 +184,7 @@ describe('a store with one increment that no snapshot has yet', () => {
     expect(await sim.run(sim.add('n'))).toBe('read_only');
   });
 
-  test('gives its advice once if the directory disappears while the disk is full', async () => {
+  test('logs the full disk and then the missing directory, once each, if the directory disappears while the disk is full', async () => {
     const { sim, files } = await begin();
     files.fail('append', new DiskError('ENOSPC'));
     await sim.run(sim.add('n'));
@@ -197,7 +197,7 @@ describe('a store with one increment that no snapshot has yet', () => {
     expect(sim.store.statistics.fault?.message).toMatch(ADVICE);
   });
 
-  test('gives its advice once if its log is deleted to make room on a full disk', async () => {
+  test('logs only once that its log is missing if that file is deleted to make room on a full disk', async () => {
     const { sim, files } = await begin();
     files.fail('append', new DiskError('ENOSPC'));
     await sim.run(sim.add('n'));
