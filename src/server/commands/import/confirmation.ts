@@ -2,7 +2,8 @@
  * Obtains the confirmation that an import needs before it writes, because an import cannot be undone.
  *
  * The confirmation is a typed "y", or `--yes`. Nobody reads the preview of a script, so `--yes` alone does not accept a
- * warning that a count may be too large.
+ * warning that a count may be too large. A script needs the same flags if there is nothing to write. Otherwise a nightly job
+ * would pass its first trial, right after an import by hand, and fail as soon as a count has grown.
  */
 import { openSync } from 'node:fs';
 import { stdin, stdout } from 'node:process';
@@ -13,25 +14,32 @@ import { STDIN } from './counts/text.ts';
 interface ConfirmationOptions {
   readonly yes: boolean;
   readonly force: boolean;
-  readonly update: boolean;
+}
+
+interface Preview {
+  readonly hasChanges: boolean;
+  /** Whether the preview has a warning that a count may be too large. */
+  readonly mayOvercount: boolean;
 }
 
 /**
  * Resolves if the import of the file at `path` is confirmed. Otherwise rejects with an Error that says how to confirm it.
- * `mayOvercount` says whether the preview has a warning that a count may be too large.
  */
 export async function confirm(
   path: string,
-  mayOvercount: boolean,
-  { yes, force, update }: ConfirmationOptions,
+  { hasChanges, mayOvercount }: Preview,
+  { yes, force }: ConfirmationOptions,
 ): Promise<void> {
-  // The first import from a source has been confirmed, and a chance warning must not stop its nightly updates.
-  const needsForce = mayOvercount && !force && !update;
+  const needsForce = mayOvercount && !force;
   if (yes && !needsForce) return;
 
   const keyboard = yes ? undefined : keyboardOf(path);
   if (keyboard !== undefined) {
-    if (await isAnsweredYes(keyboard)) return;
+    try {
+      if (!hasChanges || (await isAnsweredYes(keyboard))) return;
+    } finally {
+      keyboard.destroy();
+    }
     throw new Error('nothing was imported');
   }
   if (needsForce) {
@@ -61,12 +69,8 @@ function keyboardOf(path: string): ReadStream | undefined {
 
 async function isAnsweredYes(keyboard: ReadStream): Promise<boolean> {
   stdout.write('This cannot be undone. Import? [y/N] ');
-  try {
-    for await (const answer of createInterface({ input: keyboard })) return /^y(?:es)?$/i.test(answer.trim());
-    // The user pressed Ctrl-D, which leaves the cursor on the line of the question.
-    stdout.write('\n');
-    return false;
-  } finally {
-    keyboard.destroy();
-  }
+  for await (const answer of createInterface({ input: keyboard })) return /^y(?:es)?$/i.test(answer.trim());
+  // The user pressed Ctrl-D, which leaves the cursor on the line of the question.
+  stdout.write('\n');
+  return false;
 }

@@ -10,6 +10,7 @@ import * as flag from '../../../common/cli/flags.ts';
 import type { ValuesOf } from '../../../common/cli/settings.ts';
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import { asError } from '../../../common/runtime/error.ts';
+import { encodingOf } from '../../../common/runtime/file-text.ts';
 import { wrap } from '../../../common/runtime/fold.ts';
 import { printable } from '../../../common/runtime/quoting.ts';
 import { showProgress } from '../../../common/runtime/status-line.ts';
@@ -89,7 +90,10 @@ export async function importFile(path: string, server: RemoteServer, options: Fi
     throw new Error(`${place}${asError(error).message}. Nothing was imported`, { cause: error });
   };
   const counts = await readBytes(path)
-    .then((bytes) => countsOf(textOf(bytes, options.encoding), options))
+    .then((bytes) => {
+      const encoding = options.encoding && encodingOf(bytes, options.encoding);
+      return countsOf(textOf(bytes, encoding), { ...options, encoding });
+    })
     .catch(refuse);
   const [format, ...columns] = counts.reading;
   for (const line of [`${printable(name)}: ${format}`, ...columns]) say(line);
@@ -99,10 +103,9 @@ export async function importFile(path: string, server: RemoteServer, options: Fi
   if (overcountWarnings.length > 0) say('a count may be too large:');
   for (const warning of overcountWarnings) say(`  warning: ${warning}`);
   if (options.dryRun) return say(`would add ${summaryOf(plan)}`);
-  if (plan.changes.length > 0) {
-    say(`would add ${summaryOf(plan)}`);
-    await confirm(path, overcountWarnings.length > 0, options);
-  }
+  const hasChanges = plan.changes.length > 0;
+  if (hasChanges) say(`would add ${summaryOf(plan)}`);
+  await confirm(path, { hasChanges, mayOvercount: overcountWarnings.length > 0 }, options);
   await write(plan, server);
   say(`added ${summaryOf(plan)}`);
 }

@@ -48,10 +48,14 @@ describe('import in a script', () => {
     },
   );
 
-  test('import in a script needs only --yes for an ordinary breakdown, and no confirmation for a repeat that changes nothing', async () => {
+  test('import in a script needs only --yes for an ordinary breakdown, and also needs --yes for a repeat that changes nothing', async () => {
     const { inScript, tea } = newPrefix();
     expect([(await inScript(BREAKDOWN, '--yes')).status, await tea()]).toEqual([0, 150]);
-    expect([(await inScript(BREAKDOWN)).status, await tea()]).toEqual([0, 150]);
+    expect(await inScript(BREAKDOWN)).toMatchObject({
+      status: 1,
+      stderr: expect.stringContaining('add --yes.'),
+    });
+    expect([(await inScript(BREAKDOWN, '--yes')).status, await tea()]).toEqual([0, 150]);
   });
 
   test.each([
@@ -76,13 +80,18 @@ describe('import in a script', () => {
     },
   );
 
-  test('import in a script with --update still needs --yes, but is not stopped by a warning', async () => {
+  test('import in a script with --update stops at a warning that a count may be too large unless it has --force, also if there is nothing to write', async () => {
     const { inScript, tea } = newPrefix();
+    const update = async (file: string, flags: string): Promise<unknown> => [
+      (await inScript(file, `--source old --update ${flags}`)).status,
+      await tea(),
+    ];
     await inScript('tea,90\n', '--source old --yes');
-    expect([(await inScript(TOTAL, '--source old --update')).status, await tea()]).toEqual([1, 90]);
-    const { status, stdout } = await inScript(TOTAL, '--source old --update --yes');
-    expect([status, await tea()]).toEqual([0, 100]);
-    expect(stdout).toContain('a count may be too large');
+    expect(await update(PLAIN, '')).toEqual([1, 90]);
+    expect(await update(PLAIN, '--yes')).toEqual([0, 150]);
+    expect(await update(SUBTOTAL, '--yes')).toEqual([1, 150]);
+    expect(await update(SUBTOTAL, '--yes --force')).toEqual([0, 300]);
+    expect(await update(SUBTOTAL, '--yes')).toEqual([1, 300]);
   });
 });
 
@@ -106,6 +115,16 @@ describe.skipIf(!hasTerminal)(`import in a terminal${terminalSuffix}`, () => {
       expect(await tea()).toBe(0);
       program.child.stdin?.write(answer);
       expect([(await program.exit).status, await tea()]).toEqual([status, status === 0 ? 100 : 0]);
+    },
+  );
+
+  test.each(['IMPORT FILE', 'IMPORT - < FILE'])(
+    'in a terminal, %s does not ask if there is nothing to write, and exits with status 0',
+    async (command) => {
+      const { inScript, inTerminal } = newPrefix();
+      await inScript(PLAIN, '--yes');
+      const { status, stdout } = await inTerminal(command, PLAIN).exit;
+      expect([status, stdout.includes('[y/N]'), stdout.includes('added 0')]).toEqual([0, false, true]);
     },
   );
 

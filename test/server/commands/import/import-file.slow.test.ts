@@ -17,7 +17,7 @@ import { isListedRefusal } from './refusals.ts';
 
 const SERVER = 'bin/g-counter-server';
 
-function fileOf(text: string): string {
+function fileOf(text: string | Buffer): string {
   const path = join(temporaryDirectory(), 'counts.csv');
   writeFileSync(path, text);
   return path;
@@ -26,7 +26,7 @@ function fileOf(text: string): string {
 const urlOf = (target: ServerProcess | Proxy): string =>
   `http://${target instanceof Proxy ? target.address : addressOf(target)}`;
 
-const importing = (target: ServerProcess | Proxy, text: string, ...args: string[]): Promise<Exit> =>
+const importing = (target: ServerProcess | Proxy, text: string | Buffer, ...args: string[]): Promise<Exit> =>
   run(SERVER, ['import', '--from', fileOf(text), '--url', urlOf(target), '--yes', ...args]);
 
 const exporting = (target: ServerProcess | Proxy, ...args: string[]): Promise<Exit> =>
@@ -283,8 +283,9 @@ test('random sequences of legitimate imports give the expected counts', async ()
   for (const [site, steps] of histories.entries()) {
     for (const { increments, file, source, update, countRows } of steps) {
       for (const [key, amount] of increments) await server.increment(`${site}:${key}`, amount);
-      // Honest counts can look like totals by chance, which only an update accepts without --force.
-      const args = ['--prefix', `${site}:`, '--source', source, update ? '--update' : '--force'];
+      // Honest counts can look like totals by chance, so every import needs --force.
+      const args = ['--prefix', `${site}:`, '--source', source, '--force'];
+      if (update) args.push('--update');
       if (countRows) args.push('--count-rows');
       expect(await importing(server, file, ...args)).toMatchObject({ status: 0 });
     }
@@ -293,6 +294,17 @@ test('random sequences of legitimate imports give the expected counts', async ()
     Object.entries(valuesAfter(steps)).map(([key, value]) => [`${site}:${key}`, value]),
   );
   expect(await valuesOf(server)).toEqual(Object.fromEntries(expected));
+});
+
+test('with --encoding, the preview shows a key that depends on the encoding although its count is small, and names the encoding that was used', async () => {
+  const server = await startServer();
+  const rows = `path,views\n${Object.entries(many(30)).join('\n')}\n`;
+  const preview = async (file: string | Buffer, encoding: string): Promise<string> =>
+    (await importing(server, file, '--encoding', encoding, '--dry-run')).stdout;
+  const polish = Buffer.from(`${rows}/\xb3\xf3d\x9f,1\n`, 'latin1');
+  expect(await preview(polish, 'windows-1252')).toMatch(/read as windows-1252;.*\n {2}"\/³ódŸ"\n/);
+  expect(await preview(polish, 'windows-1250')).toMatch(/read as windows-1250;.*\n {2}"\/łódź"\n/);
+  expect(await preview(`\ufeff${rows}/łódź,1\n`, 'windows-1252')).toMatch(/read as utf-8;.*\n {2}"\/łódź"\n/);
 });
 
 test('import --from - reads the file from standard input', async () => {

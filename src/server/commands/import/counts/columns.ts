@@ -34,9 +34,14 @@ const isTimestamp = (cell: Cell): boolean => /^1\d{9}(?:\d{3})?$/.test(String(ce
 
 const hasTimeOfDay = (cell: Cell): boolean => isTimestamp(cell) || /(?:^|[ T])\d\d?:\d\d/.test(String(cell));
 
+/** Matches the beginning of a date such as `2026`, `2026-01` or `20260131`. */
+const YEAR_FIRST = /^(?:19|20)\d\d(?:$|[-/.W]|[01]\d[0-3]\d$)/;
+
+/** Matches the beginning of a date such as `31.1.2026` or `1/31/26`, but not of an IP address such as `10.1.22.3`. */
+const YEAR_LAST = /^\d\d?[-/.]\d\d?[-/.](?:\d{4}|\d\d(?!\.?\d))/;
+
 export const isDate = (cell: Cell): boolean =>
-  hasTimeOfDay(cell) ||
-  /^(?:(?:19|20)\d\d(?:$|[-/.W]|[01]\d[0-3]\d$)|\d\d?[-/.]\d\d?[-/.]\d\d)/.test(String(cell));
+  hasTimeOfDay(cell) || YEAR_FIRST.test(String(cell)) || YEAR_LAST.test(String(cell));
 
 export interface Column {
   readonly index: number;

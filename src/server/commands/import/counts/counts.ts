@@ -3,6 +3,7 @@ import { plus } from '../../../../common/crdt/g-counter.ts';
 import { nameFault } from '../../../../common/crdt/names.ts';
 import { chooseColumns, type ColumnOptions, type Columns, isSameName, labelOf, ownFirst } from './columns.ts';
 import { csvTable } from './csv.ts';
+import { EncodedKeys } from './encoded-keys.ts';
 import { type JsonOptions, jsonTable, looksLikeJson } from './json.ts';
 import { CountReader, type Mark } from './numbers.ts';
 import { keyOfPath, looksLikePath } from './paths.ts';
@@ -14,6 +15,8 @@ import { BadFile, type Cell, firstRows, shown, type Table } from './table.ts';
 export interface ReadOptions extends JsonOptions, KeyOptions {
   readonly thousands?: Mark | undefined;
   readonly skipEmpty?: boolean;
+  /** The encoding in which the text was read, or undefined if `--encoding` is not given. */
+  readonly encoding?: string | undefined;
   /** Whether to import a row that is labeled as a total, instead of refusing the file. */
   readonly force?: boolean;
 }
@@ -62,6 +65,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   const columns = chooseColumns(table, options);
   const reader = new CountReader(options.thousands, table.mayHaveDecimalComma);
   const keyRemarks = new KeyRemarks(options);
+  const encodedKeys = options.encoding === undefined ? undefined : new EncodedKeys(options.encoding);
   const sharedKeys = new SharedKeys(table, columns);
   const totalRows = new TotalRows();
   const subtotals = new Subtotals();
@@ -75,6 +79,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
       if (options.skipEmpty) continue;
       const remedy = 'correct the row, or leave out such rows with --skip-empty';
       if (name !== '') throw new BadFile(`${shown(name)} has no count: ${remedy}`, line);
+      if (columns.count === undefined) throw new BadFile(`the key is empty: ${remedy}`, line);
       throw new BadFile(
         `the key is empty: ${remedy}. If the row is a grand total, also remove any subtotals, which would count twice`,
         line,
@@ -95,6 +100,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     if (earlier !== undefined) sharedKeys.addRepeat(String(name));
     // With --paths, rows that are written differently can have the same key.
     if (earlier === undefined || options.paths) keyRemarks.add(String(name), key);
+    encodedKeys?.add(String(name), key);
     const row = { name: String(name), key, count, line };
     totalRows.add(row);
     subtotals.add(row, cells, columns.key, earlier);
@@ -109,7 +115,12 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     isOneCounter: byKey.size === 1,
     isKeyChosen: options.keyColumn !== undefined,
   });
-  const remarks = [...warningsOnLists(table, columns, options), ...warnings, ...keyRemarks.lines()];
+  const remarks = [
+    ...warningsOnLists(table, columns, options),
+    ...warnings,
+    ...keyRemarks.lines(),
+    ...(encodedKeys?.lines() ?? []),
+  ];
   const overcountWarnings = [...labeled, ...ofSharedKeys];
   if (columns.count !== undefined) {
     if (overcountWarnings.length === 0 && kind !== 'history')

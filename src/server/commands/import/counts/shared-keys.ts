@@ -121,6 +121,8 @@ export class SharedKeys {
       const differsOnOneDate = earlierRest !== undefined && earlierRest !== rest;
       if (!differsOnOneDate && history.includes(cells, first)) continue;
       suspect ??= name;
+      // With --count-rows, each row counts 1, so no row can hold the sum of other rows.
+      if (this.#chosen.count === undefined) continue;
       // The subtotals of SQL's ROLLUP leave a cell empty which the other rows of the key fill.
       if (columns.some(({ index }) => (cells[index] ?? '') === '' || (first[index] ?? '') === ''))
         subtotal ??= `a row of ${shown(name)} has an empty cell where its other rows have a value`;

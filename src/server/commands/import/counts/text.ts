@@ -46,7 +46,7 @@ async function upToLimit(stream: Readable): Promise<Buffer | undefined> {
 
 /**
  * Decodes a file. `named` is the value of `--encoding`, which applies unless the file has a byte order mark. Throws a
- * BadFile if the file is not valid text in its encoding, or is a Markdown code block or a backup.
+ * BadFile if the file is not valid text in its encoding, ends with Ctrl-Z, or is a Markdown code block or a backup.
  */
 export function textOf(bytes: Buffer, named: string | undefined): string {
   let text: string;
@@ -56,21 +56,32 @@ export function textOf(bytes: Buffer, named: string | undefined): string {
     throw error instanceof DecodeError ? invalidText(bytes, encodingOf(bytes, named)) : error;
   }
   if (text.includes('\0')) throw new BadFile(BINARY);
+  if (text.trimEnd().endsWith(CTRL_Z)) {
+    throw new BadFile(
+      'the file ends with the character Ctrl-Z, which the copy command of Windows appends: delete that character, or join the files again with copy /b',
+      lineAt(text, text.lastIndexOf(CTRL_Z)),
+    );
+  }
   if (text.startsWith('```')) throw new BadFile('it is a Markdown code block: remove the lines with ```');
   if (/^(?:[\da-f]{8} ){3}\{"segment"/.test(text))
     throw new BadFile('it is a backup of a server: use g-counter-server restore instead of import');
   return text;
 }
 
-const BINARY =
-  'it is a binary file, such as a workbook or an archive, or UTF-16 without a byte order mark: save the counts as CSV or JSON in UTF-8';
+const CTRL_Z = '\x1a';
 
-/** Returns the refusal of a file that is not valid in `encoding`, with the line of the first invalid bytes. */
+const BINARY =
+  'it is a binary file, such as a workbook or an archive: save the counts as CSV or JSON in UTF-8. If it is UTF-16 without a byte order mark, add --encoding utf-16le or --encoding utf-16be';
+
+/**
+ * Returns the refusal of a file that is not valid in `encoding`, with the line of the first invalid bytes. The refusal
+ * gives no example of an encoding, because users would copy it, and a wrong encoding changes keys without an error.
+ */
 function invalidText(bytes: Buffer, encoding: string): BadFile {
   const lossy = new TextDecoder(encoding).decode(bytes);
   if (lossy.includes('\0')) return new BadFile(BINARY);
   return new BadFile(
-    `the text is not valid ${encoding.toUpperCase()}: save the file as UTF-8, or name its encoding, as in --encoding windows-1252`,
+    `the text is not valid ${encoding.toUpperCase()}: save the file as UTF-8, or add --encoding NAME with the encoding that it was saved in, and check the keys in the preview. Import cannot detect the encoding, but docs/moving.md lists the usual ones`,
     lineAt(lossy, lossy.indexOf('\ufffd')),
   );
 }

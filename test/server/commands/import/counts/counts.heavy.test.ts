@@ -200,13 +200,20 @@ test.each<[file: string | Buffer, refusal: RegExp, options?: ReadOptions]>([
     /--table PATH.*\n.*\n {2}.data.Users.: 1 row; a 1\n {2}.data.Counter/,
   ],
   ['['.repeat(40), /nested more than/],
-  [Buffer.from(PLAIN, 'latin1'), /^3: the text is not valid UTF-8: .* --encoding windows-1252$/],
+  [
+    Buffer.from(PLAIN, 'latin1'),
+    /^3: the text is not valid UTF-8: save the file as UTF-8, or add --encoding NAME \D*$/,
+  ],
   [Buffer.from(`\ufeff${PLAIN}`, 'utf16le').subarray(0, -1), /the text is not valid UTF-16/],
   ['00000081 7f545edf 13ca6e06 {"segment":{"format":2}}', /use g-counter-server restore/],
-  [Buffer.from(PLAIN, 'utf16le'), /^-: .* UTF-16 without a byte order mark: save .* in UTF-8$/],
+  [Buffer.from(PLAIN, 'utf16le'), /^-: .* without a byte order mark, add --encoding utf-16le or/],
+  [Buffer.from('/a,5\n', 'utf16le').swap16(), /^-: .* or --encoding utf-16be$/],
   ['SQLite format 3\0\x10', /^-: it is a binary file/],
   [Buffer.from('PK\x03\x04\x14\x00\xff', 'latin1'), /^-: it is a binary file, such as a workbook/],
-  [`${PLAIN}\x1a`, /^4: the row has only one cell/],
+  [`${PLAIN}\x1a`, /^4: the file ends with the character Ctrl-Z.*: delete that character/],
+  ['/a,5\x1a', /^1: the file ends with the character Ctrl-Z/],
+  ['{"/a": 5}\r\n\x1a\r\n', /^2: the file ends with the character Ctrl-Z/],
+  ['path,referrer\n/a,x\n,y\n', /^3: the key is empty: .* --skip-empty$/, { countRows: true }],
   [`\`\`\`csv\n${PLAIN}\`\`\`\n`, /it is a Markdown code block/],
   ['\n\n', /the file has no rows/],
 ])('import refuses the file %j with a message that matches %s', (file, refusal, options) => {
@@ -338,6 +345,8 @@ describe('rows with the same key', () => {
   test.each([
     ['date', ['2026-01-01', '2026-01-02']],
     ['Datum', ['9.1.2026', '10.12.2026']],
+    ['Datum', ['9.1.26', '10.12.26']],
+    ['Datum', ['9.1.26.', '10.12.26.']],
     ['when', ['20260101', '20260102']],
     ['when', ['1767225600', '1767312000']],
     ['when', ['2026-01-01T09:00:00Z', '2026-01-01T10:00:00.5Z']],
@@ -543,7 +552,55 @@ test('import decodes a file with --encoding, unless the file has a byte order ma
   expect(read(Buffer.from('/\x80é,5', 'latin1'), {}, 'windows-1252')).toEqual({ '/€é': 5 });
   expect(read(`\ufeff${PLAIN}`, {}, 'windows-1252')).toEqual(COUNTS);
   expect(read(Buffer.from(PLAIN, 'utf16le'), {}, 'utf-16le')).toEqual(COUNTS);
+  expect(read(Buffer.from(PLAIN, 'utf16le').swap16(), {}, 'utf-16be')).toEqual(COUNTS);
 });
+
+describe('the keys that the preview shows for --encoding', () => {
+  function shownKeys(keys: readonly string[], options: ReadOptions = {}): string[] {
+    const file = `path,views\n${keys.map((key) => `${key},1\n`).join('')}`;
+    const { remarks } = countsOf(file, { encoding: 'windows-1250', ...options });
+    return remarks.filter((line) => line.startsWith('  "')).map((line) => line.slice(3, -1));
+  }
+
+  test('a key with a new letter is shown in full, even after many keys that share another letter', () => {
+    const common = Array.from({ length: 50 }, (_, n) => `/café-${n}`);
+    const long = `/${'a'.repeat(40)}ł${'a'.repeat(40)}`;
+    expect(shownKeys(['/tea', ...common, long])).toEqual(['/café-0', long]);
+  });
+
+  test('at most ten keys are shown, and none without --encoding', () => {
+    const keys = Array.from({ length: 20 }, (_, n) => String.fromCodePoint(0x4e00 + n));
+    expect(shownKeys(keys)).toEqual(keys.slice(0, 10));
+    expect(shownKeys(keys, { encoding: undefined })).toEqual([]);
+  });
+
+  test('letters from the prefix, from percent-encoding or in a dropped query do not cause a key to be shown', () => {
+    const keys = ['/tea', '/caf%C3%A9', '/search?q=ż', '/łąka'];
+    expect(shownKeys(keys, { prefix: 'é', paths: true })).toEqual(['é/łąka']);
+  });
+});
+
+test.each([
+  ['an empty referrer', 'time,path,referrer\n2026-03-01 10:00,/a,example.org\n2026-03-01 10:00,/a,\n'],
+  ['two forms of dates', 'date,path\n2026-03-01,/a\n2026-03,/a\n'],
+  ['a date beside a word', 'seen,path\n2026-03-01,/a\nnever,/a\n'],
+  ['the label of a total', 'button,path\nSave,/a\nTotal,/a\n'],
+])('with --count-rows, no row is taken for a subtotal because of %s', (_, file) => {
+  const options = { countRows: true, keyColumn: 'path' };
+  expect([read(file, options), overcountsIn(file, options)]).toEqual([{ '/a': 2 }, '']);
+});
+
+test.each(['10.1.22.3', '10.1.222.3', '1.1.11.111', '10.10.10.10:8080', '10.1.22.0/24'])(
+  'the IP address %s is not a date, so its row is neither a subtotal nor part of a history',
+  (address) => {
+    const fileWith = (other: string): string => `address,path,views\n${other},/a,5\n${address},/a,7\n`;
+    const options = { countColumn: 'views' };
+    expect(overcountsIn(fileWith('192.0.2.10'), options)).toBe('');
+    expect(remarksOn(fileWith(address.replace('1', '2')), options)).toContain(
+      'they differ in column "address"',
+    );
+  },
+);
 
 test.each<Case>([
   ['a header', '2Path,Title,Bot\n/a,A,0\n/b,B,0\n/a,A,0\n'],
