@@ -2,7 +2,8 @@
  * Copies the counters of a data directory to etcd.
  *
  * The import is safe to repeat, even after an interruption. Each total always gets the same name in etcd, and etcd
- * keeps the larger of two totals with the same name, so nothing is counted twice.
+ * keeps the larger of two totals with the same name, so nothing is counted twice. A copy of the directory that would get
+ * another name is refused (see import-copies.ts).
  */
 import { readdir } from 'node:fs/promises';
 import { stderr, stdout } from 'node:process';
@@ -31,6 +32,7 @@ import { UsageError } from '../../../common/cli/arguments.ts';
 import { dataDirError } from '../data-dir-error.ts';
 import { type ConnectedEtcd, connectEtcd, say } from '../etcd-command.ts';
 import type { EtcdCliOptions } from '../etcd-options.ts';
+import { checkNoCopyImported, claimSource, CopyImportedError, readSource } from './import-copies.ts';
 import { wasAloneAtFirst } from './import-origin.ts';
 
 /**
@@ -42,6 +44,13 @@ export async function importDirectory(from: string, options: EtcdCliOptions): Pr
   const explain = (error: unknown): never => {
     throw dataDirError(error, from);
   };
+  const explainEtcd = (error: unknown): never => {
+    if (error instanceof CopyImportedError) throw new Error(`${from}: ${error.message}`, { cause: error });
+    const { message } = asError(asApiError(error));
+    throw new Error(`${message}; it is safe to repeat the import, which counts nothing twice`, {
+      cause: error,
+    });
+  };
   const lock = await lockDirectory(from, uniqueIntegers(systemRandom)().toString(36)).catch(explain);
   let etcd: ConnectedEtcd | undefined;
   try {
@@ -51,15 +60,13 @@ export async function importDirectory(from: string, options: EtcdCliOptions): Pr
     if (found === undefined)
       throw new Error(`${from} is not a data directory: it has no data files of a server. Check --from`);
     etcd = await connectEtcd(options);
+    const source = await readSource(files, found.identity).catch(explain);
+    await checkNoCopyImported(source, found.identity, etcd).catch(explainEtcd);
     const directory = await withOwnReplicaId(files, found).catch(explain);
     const name = carriedOverAs(directory.identity) ?? '';
+    await claimSource(source, name, etcd).catch(explainEtcd);
     const total = directory.counters.size;
-    const created = await carryOver(directory, name, etcd).catch((error: unknown) => {
-      const { message } = asError(asApiError(error));
-      throw new Error(`${message}; it is safe to repeat the import, which counts nothing twice`, {
-        cause: error,
-      });
-    });
+    const created = await carryOver(directory, name, etcd).catch(explainEtcd);
     stdout.write(
       `${from}: ${total} counters are in etcd, ${total - created} were there already; this directory counts there as ${name}\n`,
     );

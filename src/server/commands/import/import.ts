@@ -46,8 +46,9 @@ added to the total of DIR. Idempotency keys are not copied, so do not retry a re
 
 ${helpOf(forDirectory, HELP_COLUMN)}
 
-If DIR was copied or backed up before its first import, import only one of the copies. For a cluster, wait until all
-servers show the same values, and import just one server. If you imported a server before it had peers, use that server.
+Import refuses DIR if another copy of it has been imported under another name, so rehearse with a prefix of its own. Of
+several servers that have merged their counts, import only one. For a cluster, first wait until all servers show the same
+values. If you imported a server before it had peers, use that server.
 
 Try it:
   g-counter-server import --from views.csv --url http://localhost:8080 --dry-run

@@ -33,6 +33,7 @@ type Kind = (typeof KINDS)[number];
  *   slot/NAME         records that a server has held this slot at some time
  *   holder/NAME       a random claim id and the address of the server that holds the slot, under a lease
  *   imported/NAME     whether the data directory with this replica id had no peers when it was first imported
+ *   imported/source/S the replica id under which the data directory with the source S, or a copy of it, is imported
  *
  * The old layout, which servers used before there was a log, has these keys (see upgrade.ts):
  *
@@ -59,6 +60,10 @@ export class Keyspace {
 
   piece(snapshot: string, number: number): string {
     return this.of('snapshot', `${snapshot}/${digits(number, 6)}`);
+  }
+
+  importedSource(source: string): string {
+    return this.of('imported', `source/${source}`);
   }
 
   of(kind: Kind, name: string): string {

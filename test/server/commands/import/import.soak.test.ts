@@ -1,15 +1,18 @@
 /** Tests how `g-counter-server import` moves real data directories into a real etcd. */
-import { cpSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { cpSync, linkSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { parseJson } from '../../../../src/common/runtime/json.ts';
 import { Gateway } from '../../../../src/server/store/etcd/gateway.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
+import { until } from '../../../support/eventually.ts';
+import { hasLastRelease, lastReleaseSuffix, serverOf } from '../../../support/process/last-release.ts';
 import { counterFrom, listFrom, numberFrom, objectFrom, totalsFrom } from '../../../support/json.ts';
 import { type Exit, Program, run, temporaryDirectory } from '../../../support/process/program.ts';
 import { type Fate, Proxy, portOf } from '../../../support/http/proxy.ts';
 import { addressOf, CLUSTER, network, together } from '../../../support/process/servers.ts';
 import { type ServerProcess, jsonOf, startServer } from '../../../support/process/server-process.ts';
+import { isListedRefusal } from './refusals.ts';
 
 const SERVER = 'bin/g-counter-server';
 
@@ -39,6 +42,45 @@ function copyOf(directory: string): Promise<string> {
   const copy = join(temporaryDirectory(), 'copy');
   cpSync(directory, copy, { recursive: true });
   return Promise.resolve(copy);
+}
+
+/** Resolves with a new directory that is restored from a backup of `directory`. */
+async function restoredFrom(directory: string): Promise<string> {
+  const server = await onDisk(directory);
+  const restored = join(temporaryDirectory(), 'restored');
+  const backup = `curl -sf http://127.0.0.1:${server.port}/backup | ${SERVER} restore ${restored}`;
+  expect((await run('sh', ['-c', backup])).status).toBe(0);
+  await server.kill('SIGKILL');
+  return restored;
+}
+
+/** Returns a copy that a server takes for the original, because its files keep their inodes as in a volume's snapshot. */
+function snapshotOf(directory: string): Promise<string> {
+  const snapshot = temporaryDirectory();
+  for (const name of dataFilesIn(directory)) linkSync(join(directory, name), join(snapshot, name));
+  return Promise.resolve(snapshot);
+}
+
+const dataFilesIn = (directory: string): string[] =>
+  readdirSync(directory).filter((name) => name.startsWith('counters'));
+
+const contentsOf = (directory: string): string[][] =>
+  dataFilesIn(directory).map((name) => [name, readFileSync(join(directory, name), 'latin1')]);
+
+/** Merges two directories as "Copies of a directory" in docs/etcd.md does, and resolves with the merged directory. */
+async function mergedCopy(imported: string, refused: string): Promise<string> {
+  const serveCopy = (directory: string): Promise<ServerProcess> => {
+    const copy = temporaryDirectory();
+    for (const name of dataFilesIn(directory)) cpSync(join(directory, name), join(copy, name));
+    return onDisk(copy);
+  };
+  const [merged, other] = [await serveCopy(imported), await serveCopy(refused)];
+  const file = join(temporaryDirectory(), 'export.json');
+  writeFileSync(file, (await run(SERVER, ['export', '--url', `http://${addressOf(other)}`])).stdout);
+  const merge = await run(process.execPath, ['docs/merge-export.mjs', file, `http://${addressOf(merged)}`]);
+  expect(merge.status).toBe(0);
+  await Promise.all([merged.kill('SIGTERM'), other.kill('SIGTERM')]);
+  return merged.dataDir;
 }
 
 /** Resolves with the values of the counters in `directory`. Reads a copy, so that the directory does not change. */
@@ -176,14 +218,8 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
     'was copied': copyOf,
     'was copied and has counted more': async (directory) =>
       directoryOf(addTo(['x'], 3), await copyOf(directory)),
-    'was lost and restored from a backup': async (directory) => {
-      const server = await onDisk(directory);
-      const restored = join(temporaryDirectory(), 'restored');
-      const backup = `curl -sf http://127.0.0.1:${server.port}/backup | ${SERVER} restore ${restored}`;
-      expect((await run('sh', ['-c', backup])).status).toBe(0);
-      await server.kill('SIGKILL');
-      return directoryOf(addTo(['x'], 3), restored);
-    },
+    'was lost and restored from a backup': async (directory) =>
+      directoryOf(addTo(['x'], 3), await restoredFrom(directory)),
     'was copied and has joined a cluster': async (directory) => withPeer(await copyOf(directory), ['later']),
   };
 
@@ -230,6 +266,153 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
     expect((await front.read('likes')).nodes.get(own)).toBe(10);
   });
 
+  /** Returns the two directories to import, in that order, from a directory that has counted 100. */
+  type Pair = (original: string) => Promise<readonly [imported: string, refused: string]>;
+
+  const add = (amount: number, directory: string): Promise<string> =>
+    directoryOf(addTo(['x'], amount), directory);
+
+  const PAIRS: readonly (readonly [what: string, pair: Pair, alone: number, merged: number])[] = [
+    [
+      'a later copy after an earlier one',
+      async (original) => [await copyOf(original), await copyOf(await add(5, original))],
+      105,
+      105,
+    ],
+    [
+      'the original after a copy that has counted',
+      async (original) => [await add(3, await copyOf(original)), await add(5, original)],
+      105,
+      108,
+    ],
+    [
+      'a copy that has counted after the original',
+      async (original) => {
+        const copy = await add(3, await copyOf(original));
+        return [await add(5, original), copy];
+      },
+      103,
+      108,
+    ],
+    [
+      'the original after a restored backup',
+      async (original) => [await restoredFrom(original), await add(5, original)],
+      105,
+      105,
+    ],
+    [
+      'a restored backup after the original',
+      async (original) => {
+        const restored = await restoredFrom(original);
+        return [await add(5, original), restored];
+      },
+      100,
+      105,
+    ],
+    [
+      'the original after a snapshot of its volume',
+      async (original) => [await snapshotOf(original), await add(5, original)],
+      105,
+      105,
+    ],
+    [
+      'a member of a cluster after a copy from before it joined',
+      async (original) => [await copyOf(original), await withPeer(original, ['x'], 5)],
+      105,
+      105,
+    ],
+    [
+      'a copy from before a member joined its cluster after that member',
+      async (original) => {
+        const copy = await add(3, await copyOf(original));
+        return [await withPeer(original, ['x'], 5), copy];
+      },
+      103,
+      108,
+    ],
+  ];
+
+  test.each(PAIRS)(
+    'import refuses %s without changing anything, and both a new prefix and a merge then give exact counts',
+    async (_, pair, alone, merged) => {
+      storeAt(etcd.endpoint);
+      const [imported, refused] = await pair(await directoryOf(addTo(['x'], 100)));
+      const [, name = '?'] = /counts there as (.*)\n/.exec((await importFrom(imported)).stdout) ?? [];
+      const before = [await exported(), contentsOf(refused)];
+      const { status, stderr } = await importFrom(refused);
+      expect([status, isListedRefusal(stderr)]).toEqual([1, true]);
+      expect(stderr).toContain(`${refused}: another copy of this directory has been imported as ${name},`);
+      expect(stderr).not.toContain('safe to repeat');
+      expect([await exported(), contentsOf(refused)]).toEqual(before);
+
+      expect((await importFrom(await mergedCopy(imported, refused))).status).toBe(0);
+      expect(await values()).toEqual({ x: merged });
+
+      stores++;
+      storeAt(etcd.endpoint);
+      expect((await importFrom(refused)).status).toBe(0);
+      expect(await values()).toEqual({ x: alone });
+    },
+  );
+
+  /** Starts an import whose transaction that records its source gets `fate`. Resolves once that transaction is sent. */
+  async function importUpToClaim(from: string, fate: () => Fate): Promise<Program> {
+    let isSent = false;
+    const proxy = await Proxy.open(portOf(etcd.endpoint), ({ body }) => {
+      const keys = [...body.matchAll(/"key":"(.*?)"/g)].map(([, key = '']) => atob(key));
+      if (!/"request_?put"/i.test(body) || !keys.some((key) => key.includes('/imported/source/')))
+        return 'whole';
+      isSent = true;
+      return fate();
+    });
+    storeAt(proxy.address);
+    const program = startImport(from);
+    storeAt(etcd.endpoint);
+    await until(() => isSent);
+    return program;
+  }
+
+  test('if two copies are imported at the same time, the one that records its source later is refused and writes no totals', async () => {
+    const original = await directoryOf(addTo(['x'], 100));
+    const copy = await copyOf(original);
+    let fate: Fate = 'no request';
+    const later = await importUpToClaim(copy, () => fate);
+    expect((await importFrom(original)).status).toBe(0);
+    fate = 'whole';
+    expect(await later.exit).toMatchObject({ status: 1, stderr: expect.stringContaining('another copy') });
+    expect(await values()).toEqual({ x: 100 });
+  });
+
+  test('an import that is killed after it has recorded its source can be repeated, and keeps another copy out meanwhile', async () => {
+    const original = await directoryOf(addTo(['x'], 100));
+    const copy = await copyOf(original);
+    let attempts = 0;
+    const killed = await importUpToClaim(copy, () => (attempts++ === 0 ? 'no answer' : 'no request'));
+    await until(() => attempts > 1);
+    killed.signal('SIGKILL');
+    await killed.exit;
+    expect((await importFrom(original)).status).toBe(1);
+    expect((await importFrom(copy)).status).toBe(0);
+    expect(await values()).toEqual({ x: 100 });
+  });
+
+  test.skipIf(!hasLastRelease)(
+    `a server of the last release counts on a store with a recorded source, and repeating an import of that release records its source${lastReleaseSuffix}`,
+    async () => {
+      const args = ['--port', '0', '--store', storeAt(etcd.endpoint)];
+      const original = await directoryOf(addTo(['x'], 100));
+      const copy = await copyOf(original);
+      const importAsLast = (): Promise<Exit> =>
+        run(serverOf('last').launcher ?? '', ['import', '--from', copy, '--store', store]);
+      expect((await importAsLast()).status).toBe(0);
+      expect((await importFrom(copy)).status).toBe(0);
+      expect((await importFrom(original)).status).toBe(1);
+      expect((await importAsLast()).status).toBe(0);
+      const front = await startServer({ isBare: true, args, ...serverOf('last') });
+      expect(await front.increment('x', 1)).toBe(101);
+    },
+  );
+
   /** Enough keys to fill several entries of the log. */
   const MANY = Array.from({ length: 2100 }, (_, n) => `key-${n}-${'x'.repeat(150)}`);
   const addMany = async (server: ServerProcess): Promise<void> => {
@@ -239,7 +422,7 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
 
   test('importing a data directory into etcd counts everything once if the import is killed before or after each of its transactions, and then repeated', async () => {
     const directory = await directoryOf(addMany);
-    for (let transaction = 2; transaction <= 8; transaction++) {
+    for (let transaction = 2; transaction <= 10; transaction++) {
       storeAt(etcd.endpoint);
       let program: Program | undefined;
       await proxyTo((number) => {
