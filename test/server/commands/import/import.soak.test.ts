@@ -21,7 +21,7 @@ const onDisk = (dataDir?: string): Promise<ServerProcess> => {
   return startServer({
     isBare: true,
     dataDir: directory,
-    args: ['--port', '0', '--data-dir', directory],
+    args: ['--port', '0', '--data-dir', directory, '--node-id', 'node-1'],
   });
 };
 
