@@ -22,7 +22,11 @@ describe(`export from etcd${etcdSuffix}`, { skip: !hasEtcd }, () => {
 
   test('prints the counters and totals of an imported data directory, in the order in which GET /counters lists them', async () => {
     const dataDir = join(temporaryDirectory(), 'data');
-    const disk = await startServer({ isBare: true, dataDir, args: ['--port', '0', '--data-dir', dataDir] });
+    const disk = await startServer({
+      isBare: true,
+      dataDir,
+      args: ['--port', '0', '--data-dir', dataDir, '--node-id', 'node-1'],
+    });
     for (const key of ['b', 'a', 'ß', '\u{1f600}', '\uffee', '"', '__proto__', '10']) {
       await disk.increment(key, 3);
       await disk.merge(key, new Map([['node-2', 4]]));
