@@ -396,8 +396,9 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
     expect(await values()).toEqual({ x: 100 });
   });
 
-  test.skipIf(!hasLastRelease)(
+  test(
     `a server of the last release counts on a store with a recorded source, and repeating an import of that release records its source${lastReleaseSuffix}`,
+    { skip: !hasEtcd || !hasLastRelease },
     async () => {
       const args = ['--port', '0', '--store', storeAt(etcd.endpoint)];
       const original = await directoryOf(addTo(['x'], 100));
