@@ -7,6 +7,7 @@ import { firstIdentity, type Identity } from '../common/crdt/replica-id.ts';
 import type { Files } from '../common/runtime/files.ts';
 import { hasNeverHadPeers } from './cluster/cluster-file.ts';
 import type { Counters } from './store/counters.ts';
+import { plainOwnerOf } from './store/disk/plain-totals.ts';
 import { replayLog, replaySnapshot } from './store/disk/replay.ts';
 import { segmentName } from './store/disk/segment.ts';
 import { decideReplicaId } from './store/new-replica-id.ts';
@@ -14,6 +15,11 @@ import { decideReplicaId } from './store/new-replica-id.ts';
 export interface Directory {
   readonly identity: Identity;
   readonly counters: Counters;
+  /**
+   * The source that the directory shares with its copies (see store/disk/plain-totals.ts). Undefined if the directory has
+   * only counted under random replica ids, or if an old release wrote it or its backup without a source.
+   */
+  readonly source: string | undefined;
   /** Whether the server that used this directory has never had a peer. */
   readonly isAlone: boolean;
   /** Whether no other directory can have the same replica id: the id is random, and the directory is not a copy. */
@@ -41,6 +47,7 @@ export async function readDirectory(
   return {
     identity,
     counters,
+    source: plainOwnerOf(identity, newest.head.directory)?.source,
     isAlone: await hasNeverHadPeers(files, identity.nodeId),
     isUnique:
       decideReplicaId({ kind: 'open', writtenTo: newest.head.file, foundIn: file.fingerprint }) === 'keep' &&

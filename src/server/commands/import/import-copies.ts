@@ -9,11 +9,6 @@
  */
 import { carriedOverAs } from '../../../common/crdt/carried-over.ts';
 import type { Identity } from '../../../common/crdt/replica-id.ts';
-import type { Files } from '../../../common/runtime/files.ts';
-import { scanFrames } from '../../store/disk/frame.ts';
-import { plainOwnerOf } from '../../store/disk/plain-totals.ts';
-import { decodeRecord } from '../../store/disk/record.ts';
-import { segmentName, segmentNumber } from '../../store/disk/segment.ts';
 import type { Connection } from '../../store/etcd/endpoints.ts';
 
 /** Refuses a directory, because another copy of it has been imported under the name `other`. */
@@ -26,23 +21,6 @@ export class CopyImportedError extends Error {
         'See "Copies of a directory" in docs/etcd.md. Nothing was imported',
     );
   }
-}
-
-/**
- * Resolves with the source of an intact data directory. Resolves with undefined if the directory has only ever counted
- * under random replica ids, which its copies keep, or if an old release wrote the directory or its backup without a source.
- */
-export async function readSource(files: Files, identity: Identity): Promise<string | undefined> {
-  const numbers = (await files.list()).map(segmentNumber).filter((number) => number !== undefined);
-  let directory: string | undefined;
-  // The newest segment may have no head after a crash, so the last head that exists decides.
-  for (const name of numbers.toSorted((a, b) => a - b).map(segmentName)) {
-    await scanFrames(files.pieces(name), name, ({ payload }) => {
-      directory = decodeRecord(payload).segment?.directory;
-      return 'stop';
-    });
-  }
-  return plainOwnerOf(identity, directory)?.source;
 }
 
 /**

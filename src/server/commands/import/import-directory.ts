@@ -32,7 +32,7 @@ import { UsageError } from '../../../common/cli/arguments.ts';
 import { dataDirError } from '../data-dir-error.ts';
 import { type ConnectedEtcd, connectEtcd, say } from '../etcd-command.ts';
 import type { EtcdCliOptions } from '../etcd-options.ts';
-import { checkNoCopyImported, claimSource, CopyImportedError, readSource } from './import-copies.ts';
+import { checkNoCopyImported, claimSource, CopyImportedError } from './import-copies.ts';
 import { wasAloneAtFirst } from './import-origin.ts';
 
 /**
@@ -60,7 +60,7 @@ export async function importDirectory(from: string, options: EtcdCliOptions): Pr
     if (found === undefined)
       throw new Error(`${from} is not a data directory: it has no data files of a server. Check --from`);
     etcd = await connectEtcd(options);
-    const source = await readSource(files, found.identity).catch(explain);
+    const { source } = found;
     await checkNoCopyImported(source, found.identity, etcd).catch(explainEtcd);
     const directory = await withOwnReplicaId(files, found).catch(explain);
     const name = carriedOverAs(directory.identity) ?? '';

@@ -106,7 +106,7 @@ test.each([
 
 test('a file that 0.2.0 has imported does not count again if it is imported again', async () => {
   const server = await serve(['--data-dir', copyOf('disk-0.2.0-stopped/data')]);
-  const args = ['--from', join(FIXTURES, 'views.csv'), '--url', urlOf(server), '--prefix', 'views'];
+  const args = ['--from', join(FIXTURES, 'views.csv'), '--url', urlOf(server), '--prefix', 'views', '--yes'];
   expect(await run(SERVER, ['import', ...args], WITH_TOKEN)).toMatchObject({ status: 0 });
   expect(await countersOf(server)).toEqual(expectedCounters('disk-0.2.0-stopped'));
 });
