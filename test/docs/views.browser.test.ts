@@ -106,6 +106,9 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
         addEventListener('pageshow', ({ persisted }) => (document.title = persisted ? 'restored' : 'loaded'));
       </script>`,
       '/next': SCRIPT,
+      '/uncached': `${SCRIPT}${BADGE}${HELPERS}<a href="/uncached-next">next</a>`,
+      '/uncached-next': `${SCRIPT}${BADGE}`,
+      '/with-image': `${SCRIPT}${BADGE}<img src="${url}/views/views%2Fwith-image.svg">`,
       '/after-file': SCRIPT,
       '/names': `<script>const path = 1, badge = 2, decoded = 3; let before; before = Object.getOwnPropertyNames(globalThis)</script>
         ${SCRIPT}<script>const SERVER = 4, views = 5, count = 6;
@@ -176,6 +179,35 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
     await eventually(async () => expect(await page.evaluate('document.title')).toBe('restored'));
     await page.evaluate('history.forward()');
     await counted([2, 2]);
+    await page.close();
+  });
+
+  test('counts Back and Forward in a browser without the back/forward cache', async () => {
+    // The flag has a value, because `launchChromium` removes the bare flag from Playwright's defaults and from ours.
+    const page = await (await launchChromium('--disable-back-forward-cache=yes')).newPage();
+    const step = async (navigation: string, views: readonly number[]): Promise<void> => {
+      await page.evaluate(navigation);
+      await eventually(async () => {
+        const counted = ['/uncached', '/uncached-next', '/uncached-pushed'].map(viewsOf);
+        expect(await Promise.all(counted)).toEqual(views);
+      });
+      await page.waitForLoadState();
+    };
+    await page.goto(`${site}/uncached`);
+    await step(`document.querySelector('a').click()`, [1, 1, 0]);
+    for (const times of [2, 3]) {
+      await step('history.back()', [times, times - 1, 0]);
+      await step('history.forward()', [times, times, 0]);
+    }
+    await step('history.back()', [4, 3, 0]);
+    expect(await page.evaluate(`performance.getEntriesByType('navigation')[0].type`)).toBe('back_forward');
+    await step(`push('/uncached-pushed')`, [4, 3, 1]);
+  });
+
+  test('requests the plain URL for an ordinary first view, so that an <img> of the same badge does not count again', async () => {
+    const { page, requests } = await visit('/with-image');
+    expect(await viewsOf('/with-image')).toBe(1);
+    expect(requests).toEqual([expect.stringMatching(/with-image\.svg$/)]);
     await page.close();
   });
 
