@@ -1,5 +1,6 @@
 /**
- * Sends the page's requests to the server, with the user's token if there is one.
+ * Sends the page's requests to the server, with the user's token if there is one, and reports to token.ts what the
+ * responses reveal about that token.
  *
  * Responses are parsed with `parseJson`, because in some versions of V8, `response.json()` misreads property names that
  * contain escapes.
@@ -7,7 +8,14 @@
 import { integer, list, members } from '../../common/runtime/decode.ts';
 import { parseJson } from '../../common/runtime/json.ts';
 import { ClusterReply, CounterPage, SlotsReply } from './replies.ts';
-import { authorization } from './token.ts';
+import {
+  authorization,
+  reportAccepted,
+  reportListed,
+  reportRefused,
+  type TokenState,
+  tokenState,
+} from './token.ts';
 import { urlOf } from './urls.ts';
 
 /** The timeout for polling requests. It can be short, because the next poll follows soon. */
@@ -19,12 +27,11 @@ const RETRY_FOR_MS = 5000;
  * without telling the page, however old the request is. Only aborting the request prevents that.
  */
 const INCREMENT_TIMEOUT_MS = 60_000;
-
-const NO_ANSWER = 'no answer from the server';
+/** The timeout for checking a token. It is long, so that the user of a slow server still gets a verdict. */
+const CHECK_TIMEOUT_MS = 30_000;
 
 /** An error response from the server or a gateway. Any other error means that no valid response arrived. */
 export class ApiError extends Error {
-  override readonly name = 'ApiError';
   /** The HTTP status. */
   readonly status: number;
   /** The error code, such as `no_space`. It is undefined if the body does not have the server's format. */
@@ -32,32 +39,35 @@ export class ApiError extends Error {
 
   constructor(body: unknown, status: number) {
     const { code, message } = members(members(body)['error'] ?? {});
-    super(typeof message === 'string' ? message : `the server answered ${status}`);
+    super();
     this.status = status;
     const hasOwnFormat = typeof message === 'string' && typeof code === 'string' && /^[a-z_]+$/.test(code);
     this.code = hasOwnFormat ? code : undefined;
   }
 
-  /** Whether the message tells the user what became of the request. An internal error or a gateway's error does not. */
-  get statesOutcome(): boolean {
-    return this.code !== undefined && (this.status < 500 || this.status === 503);
+  /** Whether the request has certainly changed nothing. An internal error or a gateway's error does not prove that. */
+  get provesRefusal(): boolean {
+    if (this.code === undefined || this.code === 'unknown_outcome') return false;
+    return this.status < 500 || this.status === 503;
   }
 }
 
-/** Whether a request, or its retry, was refused for lack of a valid token. */
-export const isUnauthorized = (error: unknown): boolean =>
-  error instanceof ApiError ? error.status === 401 : error instanceof Error && isUnauthorized(error.cause);
+/** Returns the error code of the server's response, or undefined if the server itself has not answered. */
+export const codeOf = (error: unknown): string | undefined =>
+  error instanceof ApiError ? error.code : undefined;
 
 /** Whether the server's store does not support the request. */
 export const isNotSupported = (error: unknown): boolean => error instanceof ApiError && error.status === 501;
-
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 interface RequestOptions {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
   readonly signal?: AbortSignal;
+  /** The state whose token is sent. The default is the current state. */
+  readonly sent?: TokenState;
+  /** What it means for the page if the server refuses the token. */
+  readonly ifRefused?: Parameters<typeof reportRefused>[1];
 }
 
 /** The order of a list of counters: by key, or by value with the largest first. */
@@ -75,7 +85,10 @@ export async function listCounters(
   signal: AbortSignal,
 ): Promise<CounterPage> {
   const query = new URLSearchParams({ prefix, order, limit: `${limit}`, ...(cursor !== null && { cursor }) });
-  return CounterPage(await request(`counters?${query}`, { signal }));
+  const sent = tokenState();
+  const reply = await request(`counters?${query}`, { signal, sent, ifRefused: { isLocked: true } });
+  reportListed(sent);
+  return CounterPage(reply);
 }
 
 /**
@@ -92,17 +105,38 @@ export async function increment(key: string, amount: number): Promise<number> {
   const body = JSON.stringify({ increments: [{ key, amount }] });
   const signal = AbortSignal.timeout(INCREMENT_TIMEOUT_MS);
   const elapsedMs = startStopwatch();
-  const send = (): Promise<unknown> => request('counters/incr', { method: 'POST', headers, body, signal });
+  // The server remembers idempotency keys for each token, so a retry with another token could count again.
+  const sent = tokenState();
+  const send = (): Promise<unknown> =>
+    request('counters/incr', { method: 'POST', headers, body, signal, sent, ifRefused: { isWanted: true } });
   const reply = await send().catch((error: unknown) => {
     if (error instanceof ApiError || elapsedMs() > RETRY_FOR_MS) throw error;
     return send().catch((cause: unknown) => {
-      const detail =
-        cause instanceof ApiError ? `, and the retry failed (${cause.code ?? cause.status})` : '';
-      throw new Error(NO_ANSWER + detail, { cause });
+      throw new Error('the retry failed', { cause });
     });
   });
+  reportAccepted(sent);
   const [result] = list(members(reply)['results'], 1);
   return integer(members(result)['new_value']);
+}
+
+/**
+ * Asks the server about the token, unless there is none or it is already accepted. Never rejects: without an answer,
+ * the verdict stays as it is.
+ *
+ * This reads from a route that requires the main token even on a public server. The server checks the token first, so
+ * any other answer of its own than `unauthorized` shows that the token is valid, or that the server needs none.
+ */
+export async function checkToken(): Promise<void> {
+  const sent = tokenState();
+  if (sent.verdict === 'missing' || sent.verdict === 'accepted') return;
+  try {
+    await request('counter/sync/default', { signal: AbortSignal.timeout(CHECK_TIMEOUT_MS), sent });
+  } catch (error) {
+    const code = codeOf(error);
+    if (code === undefined || code === 'unauthorized') return;
+  }
+  reportAccepted(sent);
 }
 
 export const describeCluster = async (): Promise<ClusterReply> =>
@@ -124,8 +158,11 @@ export async function checkHealth(): Promise<{ status: string; nodeId: string | 
   return { status: String(status), nodeId: typeof nodeId === 'string' ? nodeId : undefined };
 }
 
-async function request(path: string, options: RequestOptions): Promise<unknown> {
-  const headers = { ...options.headers, ...authorization() };
+async function request(
+  path: string,
+  { sent = tokenState(), ifRefused, ...options }: RequestOptions,
+): Promise<unknown> {
+  const headers = { ...options.headers, ...authorization(sent) };
   const response = await fetch(urlOf(path), { ...options, headers, cache: 'no-store' }).catch(
     () => undefined,
   );
@@ -133,9 +170,11 @@ async function request(path: string, options: RequestOptions): Promise<unknown> 
     ?.text()
     .then(parseJson)
     .catch(() => undefined);
-  if (response === undefined || body === undefined) throw new Error(NO_ANSWER);
-  if (!response.ok) throw new ApiError(body, response.status);
-  return body;
+  if (response === undefined || body === undefined) throw new Error('no answer');
+  if (response.ok) return body;
+  const error = new ApiError(body, response.status);
+  if (error.code === 'unauthorized') reportRefused(sent, ifRefused);
+  throw error;
 }
 
 /**

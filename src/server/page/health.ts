@@ -1,8 +1,9 @@
 /**
  * Shows the server's node id and state in the header of the page.
  *
- * The state is `live` if the server accepts increments and the page is receiving changes. Otherwise it is `connecting`,
- * `unreachable`, or the status that the server reports.
+ * If the server accepts increments, the state is `live` while the page is receiving changes, `connecting` while it tries
+ * to, and `healthy` if the token does not permit that. Otherwise it is `unreachable`, or the status that the server
+ * reports.
  */
 import { checkHealth } from './api.ts';
 import { byId } from './dom.ts';
@@ -23,8 +24,9 @@ export async function refreshHealth(): Promise<void> {
   }
 }
 
-export function showState(isWatching: boolean): void {
-  const word = health !== 'ok' ? health : isWatching ? 'live' : 'connecting';
+export function showState(isWatching: boolean, mayWatch: boolean): void {
+  const connection = !mayWatch ? 'healthy' : isWatching ? 'live' : 'connecting';
+  const word = health === 'ok' ? connection : health;
   state.textContent = word;
   state.className = word;
 }

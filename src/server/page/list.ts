@@ -5,13 +5,17 @@
  * list request and then updated from the stream of changes. Changes that arrive during a list request are applied after
  * its response, because they may be newer. Counters only grow, so a change with a lower value than the row's is
  * outdated and is ignored.
+ *
+ * While the user aims at a row (see aim.ts), the rows keep their order, and new rows are added at the end. Only a new
+ * filter or order, which the user has chosen, is applied at once.
  */
 import type { AddForm } from './add.ts';
-import { isUnauthorized, listCounters, messageOf, type Order } from './api.ts';
+import { Aim } from './aim.ts';
+import { codeOf, listCounters, type Order } from './api.ts';
 import { byId, setLine } from './dom.ts';
+import { reasonOf } from './reasons.ts';
 import type { Counter } from './replies.ts';
 import { CounterRow } from './row.ts';
-import { askForToken } from './token.ts';
 
 const PAGE_SIZE = 100;
 /**
@@ -32,6 +36,7 @@ const table = byId('counters', HTMLTableElement);
 const emptyHint = byId('empty', HTMLElement);
 const extent = byId('shown', HTMLElement);
 const more = byId('more', HTMLButtonElement);
+const restriction = byId('restricted', HTMLElement);
 const problem = byId('list-error', HTMLElement);
 
 export class CounterList {
@@ -39,6 +44,13 @@ export class CounterList {
   readonly #rows = new Map<string, CounterRow>();
   /** The rows that have changed and must be repainted in the next animation frame. */
   readonly #dirty = new Set<CounterRow>();
+  readonly #aim = new Aim(() => this.#catchUp());
+  /** The number of rows that the latest list did not contain, and that were only kept because of the user's aim. */
+  #leftovers = 0;
+  /** Whether the rows still belong to an earlier filter or order. */
+  #isReselected = false;
+  /** Why the latest request for the list has failed, or undefined if it has not. */
+  #failure: unknown;
   #prefix = '';
   #order: Order = 'key';
   #wanted = PAGE_SIZE;
@@ -63,18 +75,32 @@ export class CounterList {
     return this.#prefix;
   }
 
-  get hasFailed(): boolean {
-    return problem.textContent !== '';
+  /** Whether the latest request has failed, and no other is pending. A slow request must be allowed to finish. */
+  get needsRetry(): boolean {
+    return this.#failure !== undefined && this.#held === undefined;
+  }
+
+  /** Whether the token is valid, but does not permit listing the keys with this prefix. */
+  get isForbidden(): boolean {
+    return codeOf(this.#failure) === 'forbidden';
+  }
+
+  /** Drops the pending request and any failure, because the token, the prefix or the order has changed. */
+  interrupt(): void {
+    this.#request?.abort();
+    this.#held = undefined;
+    this.#failure = undefined;
+    this.#showStatus();
   }
 
   /** Changes the prefix or the order of the list. The old rows stay visible until `load` replaces them. */
   select(prefix: string, order: Order): void {
-    this.#request?.abort();
-    this.#held = undefined;
+    this.#isReselected = true;
     this.#end = undefined;
     this.#wanted = PAGE_SIZE;
     this.#prefix = prefix;
     this.#order = order;
+    this.interrupt();
   }
 
   showMore(): void {
@@ -90,17 +116,17 @@ export class CounterList {
     this.#held ??= new Map();
     try {
       this.#replace(await this.#fetch(signal));
-      setLine(problem, '');
+      this.#failure = undefined;
     } catch (error) {
       if (signal.aborted) return; // A newer request has replaced this one, and will apply the held changes.
-      if (isUnauthorized(error)) askForToken();
-      const why = isUnauthorized(error) ? 'enter a token above' : messageOf(error);
-      setLine(problem, `Could not update the list: ${why}`);
+      this.#failure = error;
+      // Outdated rows are better than none, but not if they belong to another filter or another token.
+      if (this.#isReselected || this.isForbidden) this.#clear();
     }
     const held = this.#held;
     this.#held = undefined;
     for (const counter of held.values()) this.change(counter);
-    this.#showExtent();
+    this.#showStatus();
   }
 
   /**
@@ -127,7 +153,7 @@ export class CounterList {
       if (counter.value !== row.value) row.light();
     }
     this.#update(row, counter);
-    if (this.#rows.size > this.#wanted + SLACK) void this.load();
+    if (this.#rows.size > this.#wanted + this.#leftovers + SLACK) void this.load();
   }
 
   /**
@@ -136,9 +162,13 @@ export class CounterList {
    */
   tick(seconds: number): void {
     for (const row of this.#rows.values()) row.tick(seconds);
-    // Do not reorder the rows while the pointer is over a row's form, or the user could increment the wrong counter.
-    const isAimedAt = matchMedia('(hover: hover)').matches && table.querySelector('form:hover') !== null;
-    if (this.#order === 'value' && !isAimedAt) this.#sort();
+    if (this.#order === 'value' && this.#aim.form === undefined) this.#sort();
+  }
+
+  /** Makes the changes that had to wait while the user was aiming at a row. */
+  #catchUp(): void {
+    this.#sort();
+    if (this.#leftovers > 0) void this.load();
   }
 
   async #fetch(signal: AbortSignal): Promise<Loaded> {
@@ -158,17 +188,36 @@ export class CounterList {
   }
 
   #replace({ counters, hasMore }: Loaded): void {
+    const aimedAt = this.#isReselected ? undefined : this.#aim.form;
     const keys = new Set(counters.map(({ key }) => key));
-    for (const [key, row] of this.#rows) {
-      if (keys.has(key)) continue;
-      this.#rows.delete(key);
-      row.body.remove();
-    }
+    // Removing a row above the one that the user aims at would leave a gap.
+    this.#keepRows(
+      ({ key, body }) => keys.has(key) || (aimedAt !== undefined && beginsBefore(body, aimedAt)),
+    );
     for (const counter of counters) {
       this.#update(this.#rows.get(counter.key) ?? this.#insert(counter, counter.value), counter);
     }
     this.#end = hasMore ? counters.at(-1) : null;
+    this.#leftovers = this.#rows.size - keys.size;
+    this.#isReselected = false;
+    if (aimedAt !== undefined) return;
     this.#sort();
+    this.#aim.restart();
+  }
+
+  #clear(): void {
+    this.#keepRows(() => false);
+    this.#end = undefined;
+    this.#leftovers = 0;
+    this.#isReselected = false;
+  }
+
+  #keepRows(isKept: (row: CounterRow) => boolean): void {
+    for (const row of this.#rows.values()) {
+      if (isKept(row)) continue;
+      this.#rows.delete(row.key);
+      row.body.remove();
+    }
   }
 
   #compare(a: Place, b: Place): number {
@@ -188,14 +237,20 @@ export class CounterList {
 
   #insert(counter: Counter, start: number): CounterRow {
     const row = new CounterRow(counter, start, this.#onAdd);
-    let next: CounterRow | undefined;
-    for (const other of this.#rows.values()) {
-      if (this.#compare(other, row) > 0 && (next === undefined || this.#compare(other, next) < 0))
-        next = other;
-    }
+    const next = this.#aim.form === undefined ? this.#rowAfter(row) : undefined;
     table.insertBefore(row.body, next?.body ?? null);
     this.#rows.set(row.key, row);
     return row;
+  }
+
+  /** Returns the row that follows `place` in the list's order, or undefined if there is none. */
+  #rowAfter(place: Place): CounterRow | undefined {
+    let next: CounterRow | undefined;
+    for (const other of this.#rows.values()) {
+      if (this.#compare(other, place) > 0 && (next === undefined || this.#compare(other, next) < 0))
+        next = other;
+    }
+    return next;
   }
 
   #update(row: CounterRow, counter: Counter): void {
@@ -207,7 +262,7 @@ export class CounterList {
   #paint(): void {
     for (const row of this.#dirty) this.#makeRoom(row.paint());
     this.#dirty.clear();
-    this.#showExtent();
+    this.#showStatus();
   }
 
   /** Widens the value column if it is too narrow for `length` characters. */
@@ -217,12 +272,23 @@ export class CounterList {
     table.style.setProperty('--digits', `${length}`);
   }
 
-  #showExtent(): void {
+  #showStatus(): void {
     const { size } = this.#rows;
+    const hasFailed = this.#failure !== undefined;
     const isFiltered = this.#prefix !== '';
+    const isKnownEmpty = size === 0 && this.#end === null && !hasFailed;
     table.hidden = size === 0;
-    emptyHint.hidden = size > 0 || isFiltered || this.#end === undefined;
-    extent.textContent = size > 0 ? `${size} shown` : isFiltered ? 'No key begins with this prefix.' : '';
+    emptyHint.hidden = !isKnownEmpty || isFiltered;
+    const none = isKnownEmpty && isFiltered ? 'No key begins with this prefix.' : '';
+    extent.textContent = size > 0 ? `${size} shown` : none;
     more.hidden = !this.#end || (this.#order === 'value' && this.#wanted >= MAX_LARGEST);
+    restriction.hidden = !this.isForbidden;
+    // The form for the token says all there is to say about a missing or wrong token.
+    const isError = hasFailed && !this.isForbidden && codeOf(this.#failure) !== 'unauthorized';
+    setLine(problem, isError ? `Could not update the list, because ${reasonOf(this.#failure)}.` : '');
   }
 }
+
+/** Whether `element` precedes or contains `other`. */
+const beginsBefore = (element: Element, other: Element): boolean =>
+  (element.compareDocumentPosition(other) & Node.DOCUMENT_POSITION_FOLLOWING) !== 0;

@@ -2,15 +2,18 @@
  * The entry point of the page at `GET /`, which shows the server's health, its peers and its counters.
  *
  * This module connects the parts of the page and runs two timers. Every second, it samples the counters for their trend
- * lines and fetches the peers. Every five seconds, it checks the server's health and reconnects if necessary.
+ * lines and fetches the peers. Every five seconds, it checks the server's health, and if necessary reconnects and
+ * checks the token again.
  */
-import { type AddForm, add } from './add.ts';
-import { byId, find, setLine } from './dom.ts';
-import { formatCount } from './format.ts';
+import { type AddForm, add, type Outcome } from './add.ts';
+import { checkToken } from './api.ts';
+import { byId } from './dom.ts';
 import { refreshHealth, showState } from './health.ts';
 import { CounterList } from './list.ts';
+import { setUpNewKey } from './new-key.ts';
 import { refreshPeers } from './peers.ts';
-import { onToken } from './token.ts';
+import { setUpTokenForm } from './token-form.ts';
+import { onTokenState, type TokenState, tokenState } from './token.ts';
 import { urlOf } from './urls.ts';
 import { CounterWatch } from './watch.ts';
 
@@ -21,32 +24,32 @@ const TYPING_MS = 200;
 
 const prefix = byId('prefix', HTMLInputElement);
 const order = byId('order', HTMLSelectElement);
-const newCounter = byId('new', HTMLFormElement);
-const newDone = byId('new-done', HTMLElement);
 
 const list = new CounterList((key, form) => void addAndList(key, form));
 const watch = new CounterWatch({
-  onStale: () => void list.load(),
+  onStale: () => void list.load().then(showConnection),
   onChange: (counter) => list.change(counter),
-  onState: () => showState(watch.isOpen),
+  onState: showConnection,
 });
 let sampledMs = performance.now();
 let typing: ReturnType<typeof setTimeout> | undefined;
 
 byId('example-url', HTMLElement).textContent = urlOf('counter/incr/likes');
 byId('more', HTMLButtonElement).addEventListener('click', () => list.showMore());
-newCounter.addEventListener('submit', () => void addToNewKey());
+setUpNewKey(addAndList);
 prefix.addEventListener('input', () => {
   clearTimeout(typing);
   typing = setTimeout(select, TYPING_MS);
 });
 order.addEventListener('change', select);
-onToken(repair);
+setUpTokenForm();
+onTokenState(followToken);
 document.addEventListener('submit', (event) => event.preventDefault());
 document.addEventListener('visibilitychange', followVisibility);
 setInterval(tick, TICK_MS);
 setInterval(repair, REPAIR_MS);
 followVisibility();
+void checkToken();
 void updateHealth();
 void refreshPeers();
 
@@ -72,16 +75,35 @@ function tick(): void {
   list.tick(seconds);
 }
 
+/** Checks a token that the user has entered, and loads the counters again whenever the token may permit more or less. */
+function followToken({ token, verdict }: TokenState, previous: TokenState): void {
+  const hasBecome = (wanted: TokenState['verdict']): boolean =>
+    verdict === wanted && previous.verdict !== wanted;
+  const isReplaced = token !== previous.token;
+  if (isReplaced || hasBecome('checking')) void checkToken();
+  if (isReplaced || (hasBecome('accepted') && !watch.isOpen)) {
+    list.interrupt();
+    followVisibility();
+  }
+  showConnection();
+}
+
 function repair(): void {
   if (document.hidden) return;
+  // A wrong token becomes valid if the operator adds it to the server afterwards.
+  void checkToken();
   void updateHealth();
   if (watch.isClosed) watch.open(list.prefix);
-  else if (list.hasFailed) void list.load();
+  else if (list.needsRetry) void list.load();
 }
 
 async function updateHealth(): Promise<void> {
   await refreshHealth();
-  showState(watch.isOpen);
+  showConnection();
+}
+
+function showConnection(): void {
+  showState(watch.isOpen, !tokenState().isLocked && !list.isForbidden);
 }
 
 function select(): void {
@@ -89,28 +111,10 @@ function select(): void {
   watch.open(list.prefix);
 }
 
-async function addToNewKey(): Promise<void> {
-  const field = byId('new-key', HTMLInputElement);
-  // A stray space would create a second counter that looks the same, and counters cannot be deleted.
-  const key = field.value.trim();
-  field.value = key;
-  if (!field.reportValidity()) return;
-  setLine(newDone, '');
-  const value = await addAndList(key, {
-    amount: byId('new-amount', HTMLInputElement),
-    button: find(newCounter, 'button', HTMLButtonElement),
-    error: byId('new-error', HTMLElement),
-  });
-  if (value !== undefined) setLine(newDone, `${key} is now ${formatCount(value)}`);
-}
-
-/**
- * Increments a counter and makes sure that the list shows the change. Resolves with the new value, or with undefined if
- * the increment failed.
- */
-async function addAndList(key: string, form: AddForm): Promise<number | undefined> {
-  const value = await add(key, form);
+/** Increments a counter and makes sure that the list shows the change. */
+async function addAndList(key: string, form: AddForm): Promise<Outcome> {
+  const outcome = await add(key, form);
   // If the event stream is open, it will report the change. Otherwise, reload the list.
-  if (value !== undefined && !watch.isOpen) void list.load();
-  return value;
+  if (outcome !== 'refused' && !watch.isOpen) void list.load();
+  return outcome;
 }

@@ -3,10 +3,11 @@
  *
  * The table is sorted by node id. A node has the same colour here as in the table of counters.
  */
-import { describeCluster, isNotSupported, messageOf } from './api.ts';
+import { describeCluster, isNotSupported } from './api.ts';
 import { byId, fillRows, find, setLine } from './dom.ts';
 import { compareNames, formatCount } from './format.ts';
 import { hueOf } from './hues.ts';
+import { reasonOf } from './reasons.ts';
 import type { ClusterReply, Member } from './replies.ts';
 import { refreshSlots } from './slots.ts';
 
@@ -27,7 +28,7 @@ export async function refreshPeers(): Promise<void> {
   } catch (error) {
     hasSlots = isNotSupported(error);
     if (hasSlots) return refreshSlots();
-    setLine(summary, `Could not update the peers: ${messageOf(error)}`);
+    setLine(summary, `Could not update the peers, because ${reasonOf(error)}.`);
   }
 }
 
@@ -35,9 +36,8 @@ function showCluster({ nodeId, peerCount, members }: ClusterReply): void {
   const others = members
     .filter(({ state }) => state !== 'self')
     .toSorted((a, b) => compareNames(a.nodeId ?? '', b.nodeId ?? '') || compareNames(a.address, b.address));
-  const none = 'no peers; see --cluster, --peers and POST /register';
   const some = peerCount === 1 ? '1 peer' : `${peerCount} peers`;
-  setLine(summary, `${nodeId}: ${others.length === 0 ? none : some}`);
+  setLine(summary, `${nodeId}: ${others.length === 0 ? 'no peers' : some}`);
   table.hidden = others.length === 0;
   // Assign the colours in the order of the names, so that a node has the same colour on the page of every server.
   for (const name of [nodeId, ...others.map((other) => other.nodeId ?? nodeId)].toSorted(compareNames))

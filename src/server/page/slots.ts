@@ -4,10 +4,11 @@
  * The table is sorted by name and shows the address of each slot's holder. A slot has the same colour here as in the
  * table of counters.
  */
-import { describeSlots, messageOf } from './api.ts';
+import { describeSlots } from './api.ts';
 import { byId, fillRows, find, setLine } from './dom.ts';
 import { compareNames } from './format.ts';
 import { hueOf } from './hues.ts';
+import { reasonOf } from './reasons.ts';
 import type { Slot, SlotsReply } from './replies.ts';
 
 const summary = byId('slot-count', HTMLElement);
@@ -19,7 +20,7 @@ export async function refreshSlots(): Promise<void> {
   try {
     showSlots(await describeSlots());
   } catch (error) {
-    setLine(summary, `Could not update the slots: ${messageOf(error)}`);
+    setLine(summary, `Could not update the slots, because ${reasonOf(error)}.`);
   }
 }
 

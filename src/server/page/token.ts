@@ -1,17 +1,24 @@
 /**
- * Asks the user for the server's token, and stores it until the tab is closed.
+ * Holds the page's one state for its token. Everything that the page shows about the token is derived from this state.
  *
- * The form appears when the server refuses a request because the token is missing or wrong.
+ * The state changes when the user enters a token, and when api.ts reports how the server has answered a request. A
+ * response can arrive after the user has entered another token, so each report includes the state in which the request
+ * was sent, and an outdated report is ignored. The token is stored until the tab is closed. This module does not use the
+ * DOM.
  */
-import { byId, setLine } from './dom.ts';
 
-const form = byId('unlock', HTMLFormElement);
-const field = byId('token', HTMLInputElement);
-const problem = byId('token-error', HTMLElement);
+export interface TokenState {
+  /** The token that the user has entered, or `''` if there is none. */
+  readonly token: string;
+  /** What the server thinks of the token. An accepted token can be a restricted one, which only permits some requests. */
+  readonly verdict: 'missing' | 'checking' | 'wrong' | 'accepted';
+  /** Whether the server lists no counters until it gets a valid token. */
+  readonly isLocked: boolean;
+  /** Whether the user has done something that needs a token: tried to add without one, or chosen to change it. */
+  readonly isWanted: boolean;
+}
 
-let token = sessionStorage.getItem('token') ?? '';
-/** The element that had the focus before the form appeared. It gets the focus back when the form is submitted. */
-let interrupted: Element | null = null;
+type Listener = (state: TokenState, previous: TokenState) => void;
 
 /** Matches the tokens that can be sent: printable ASCII that fits in the 16 KiB that the server allows for headers. */
 const SENDABLE = /^[\x20-\x7e]{1,16000}$/;
@@ -21,26 +28,64 @@ const SENDABLE = /^[\x20-\x7e]{1,16000}$/;
  */
 const WRONG_TOKEN = 'not a valid token';
 
-export const authorization = (): Record<string, string> =>
-  token === '' ? {} : { Authorization: `Bearer ${SENDABLE.test(token) ? token : WRONG_TOKEN}` };
+const listeners: Listener[] = [];
+let state: TokenState = {
+  ...unchecked(sessionStorage.getItem('token') ?? ''),
+  isLocked: false,
+  isWanted: false,
+};
 
-/** Shows the form that asks for a token. Call this when the server has answered a request with status 401. */
-export function askForToken(): void {
-  setLine(problem, token && 'The server did not accept the token.');
-  if (!form.hidden) return;
-  form.hidden = false;
-  interrupted = document.activeElement;
-  field.focus();
+export const tokenState = (): TokenState => state;
+
+/** Calls `listener` after every update of the state, including an update that changes nothing. */
+export function onTokenState(listener: Listener): void {
+  listeners.push(listener);
 }
 
-/** Stores the token whenever the user submits one, and then calls `retry`. */
-export function onToken(retry: () => void): void {
-  form.addEventListener('submit', () => {
-    token = field.value.trim();
-    sessionStorage.setItem('token', token);
-    field.value = '';
-    form.hidden = true;
-    if (interrupted instanceof HTMLElement) interrupted.focus();
-    retry();
-  });
+export const authorization = ({ token }: TokenState): Record<string, string> =>
+  token === '' ? {} : { Authorization: `Bearer ${SENDABLE.test(token) ? token : WRONG_TOKEN}` };
+
+/** Replaces the token, or removes it if `token` is `''`. */
+export function enterToken(token: string): void {
+  sessionStorage.setItem('token', token);
+  update({ ...unchecked(token), isWanted: token !== '' });
+}
+
+export function setTokenWanted(isWanted: boolean): void {
+  update({ isWanted });
+}
+
+/** Whether the page still has the token with which a request was sent. */
+export const isCurrent = (sent: TokenState): boolean => sent.token === state.token;
+
+/** Records that a request has passed the server's check of the token. */
+export function reportAccepted(sent: TokenState): void {
+  if (!isCurrent(sent) || state.verdict === 'accepted') return;
+  update({ verdict: sent.token === '' ? 'missing' : 'accepted', isLocked: false, isWanted: false });
+}
+
+/** Records that the server has listed counters. That says nothing about the token, because the server may be public. */
+export function reportListed(sent: TokenState): void {
+  if (isCurrent(sent)) update({ isLocked: false });
+}
+
+/** Records that a request has got status 401. `consequence` is what follows from that for this kind of request. */
+export function reportRefused(
+  sent: TokenState,
+  consequence: { isLocked?: true; isWanted?: true } = {},
+): void {
+  // A token becomes valid when the server reloads its tokens. A refusal from before that moment can arrive after it.
+  const isAcceptedSince = state.verdict === 'accepted' && sent.verdict !== 'accepted';
+  if (!isCurrent(sent) || isAcceptedSince) return;
+  update({ verdict: sent.token === '' ? 'missing' : 'wrong', ...consequence });
+}
+
+function unchecked(token: string): Pick<TokenState, 'token' | 'verdict'> {
+  return { token, verdict: token === '' ? 'missing' : 'checking' };
+}
+
+function update(change: Partial<TokenState>): void {
+  const previous = state;
+  state = { ...state, ...change };
+  for (const listener of listeners) listener(state, previous);
 }

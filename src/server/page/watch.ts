@@ -7,7 +7,7 @@
  */
 import { parseJson } from '../../common/runtime/json.ts';
 import { Counter } from './replies.ts';
-import { authorization } from './token.ts';
+import { authorization, tokenState } from './token.ts';
 import { urlOf } from './urls.ts';
 
 interface WatchEvents {
@@ -63,7 +63,11 @@ export class CounterWatch {
 
   async #read(prefix: string, signal: AbortSignal): Promise<void> {
     const url = urlOf(`counters/watch?${new URLSearchParams({ prefix })}`);
-    const { ok, body } = await fetch(url, { headers: authorization(), signal, cache: 'no-store' });
+    const { ok, body } = await fetch(url, {
+      headers: authorization(tokenState()),
+      signal,
+      cache: 'no-store',
+    });
     const reader = ok ? body?.getReader() : undefined;
     if (reader === undefined) return;
     this.#isOpen = true;

@@ -33,8 +33,9 @@ const setsClock =
 
 const NOT_COUNTED = 'etcd does not answer, and this request was not counted; try again';
 const outage = answers(503, { error: { code: 'unavailable', message: NOT_COUNTED } });
-const MAY_HAVE_COUNTED = 'the increment may or may not have been counted';
-const NO_ANSWER = `no answer from the server; ${MAY_HAVE_COUNTED}`;
+const ADDED = 'Added 1 to “tea”.';
+const MAY_HAVE_COUNTED =
+  'Adding 1 to “tea” may or may not have worked. Look at the counter before you add again.';
 
 describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix}`, () => {
   let browser: Browser;
@@ -69,7 +70,7 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
     ['its response is lost after 4.9 s', inTurn(counts, hangs(4900), breaks)],
     ['a proxy replaces its response with an error page', inTurn(counts, badGateway)],
   ])('counts once and shows no error if %s', async (_, first) => {
-    expect(await addWith(first)).toMatchObject({ text: 'tea is now 1', value: 1, attempts: 2 });
+    expect(await addWith(first)).toMatchObject({ text: ADDED, value: 1, attempts: 2 });
   });
 
   async function pageWithFive(key: string) {
@@ -109,16 +110,15 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
 
   test('shows its result if the response takes 59 s', async () => {
     const slow = inTurn(hangs(59_000), (route) => route.continue());
-    expect(await addWith(slow)).toMatchObject({ text: 'tea is now 1', value: 1, attempts: 1 });
+    expect(await addWith(slow)).toMatchObject({ text: ADDED, value: 1, attempts: 1 });
   });
 
   test.each([
-    ['meets an outage of etcd', outage, ', and the retry failed (unavailable)'],
-    ['is lost', breaks, ''],
-  ])('may have counted if a proxy has answered 502, and the retry %s', async (_, retry, detail) => {
-    const text = `no answer from the server${detail}; ${MAY_HAVE_COUNTED}`;
+    ['meets an outage of etcd', outage],
+    ['is lost', breaks],
+  ])('may have counted if a proxy has answered 502, and the retry %s', async (_, retry) => {
     expect(await addWith(inTurn(counts, badGateway), retry)).toEqual({
-      text,
+      text: MAY_HAVE_COUNTED,
       asksForToken: false,
       value: 1,
       attempts: 2,
@@ -128,7 +128,7 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
   test('may have counted, and makes the page ask for a token, if only the retry is unauthorized', async () => {
     const unauthorized = answers(401, { error: { code: 'unauthorized', message: 'wrong token' } });
     const outcome = await addWith(inTurn(counts, badGateway), unauthorized);
-    expect(outcome).toMatchObject({ text: expect.stringContaining(MAY_HAVE_COUNTED), asksForToken: true });
+    expect(outcome).toMatchObject({ text: MAY_HAVE_COUNTED, asksForToken: true });
   });
 
   test.each([
@@ -138,26 +138,28 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
     ['30 s in which the system clock was set back', inTurn(hangs(30_000), setsClock(0))],
   ])('is not retried, and may have counted, if its response breaks after %s', async (_, delay) => {
     const outcome = await addWith(inTurn(counts, delay, breaks));
-    expect(outcome).toMatchObject({ text: NO_ANSWER, value: 1, attempts: 1 });
+    expect(outcome).toMatchObject({ text: MAY_HAVE_COUNTED, value: 1, attempts: 1 });
   });
 
   test('is aborted after a minute, so that the browser cannot repeat it when the connection breaks later', async () => {
     const outcome = await addWith(inTurn(counts, hangs(61_000)));
-    expect(outcome).toMatchObject({ text: NO_ANSWER, value: 1, attempts: 1 });
+    expect(outcome).toMatchObject({ text: MAY_HAVE_COUNTED, value: 1, attempts: 1 });
   });
 
   test.each([
     [503, { message: 'no upstream' }],
     [503, { error: { code: 503, message: 'try again' } }],
     [500, { error: { code: 'internal', message: 'a bug' } }],
+    [503, { error: { code: 'unknown_outcome', message: 'the disk failed' } }],
     [503, { error: { code: 'upstream_reset' } }],
     [504, { error: { code: 'GatewayTimeout', message: 'try again' } }],
   ])('may have counted if the response is %i with %j', async (status, json) => {
     const outcome = await addWith(inTurn(counts, answers(status, json)));
-    expect(outcome).toMatchObject({ text: expect.stringContaining(MAY_HAVE_COUNTED), value: 1 });
+    expect(outcome).toMatchObject({ text: MAY_HAVE_COUNTED, value: 1 });
   });
 
-  test("shows only the server's message if the server refuses the first attempt", async () => {
-    expect(await addWith(outage)).toMatchObject({ text: NOT_COUNTED, value: 0, attempts: 1 });
+  test('is reported as not added if the server refuses the first attempt', async () => {
+    const text = 'Could not add 1 to “tea”, because the server, a peer or etcd was unavailable.';
+    expect(await addWith(outage)).toMatchObject({ text, value: 0, attempts: 1 });
   });
 });

@@ -4,6 +4,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
 import { eventually } from '../../support/eventually.ts';
 import { startServer } from '../../support/process/server-process.ts';
+import { expectErrors, expectKeys, LISTS, openPage, skipToRepair } from './open-page.ts';
 
 describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
   let browser: Browser;
@@ -39,6 +40,22 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     await page.close();
   });
 
+  test('claims nothing about a prefix while the list fails, and drops its error when the list works again', async () => {
+    const server = await startServer();
+    await server.increment('likes');
+    const page = await openPage(browser, server);
+    await expectKeys(page, ['likes']);
+    await page.route(LISTS, (route) => route.abort());
+    await page.locator('#prefix').fill('views');
+    await expectErrors(page, ['Could not update the list, because the server did not answer.']);
+    await expectKeys(page, []);
+    expect(await page.locator('#shown').textContent()).toBe('');
+    await page.unroute(LISTS);
+    await skipToRepair(page);
+    await page.getByText('No key begins with this prefix.').waitFor();
+    await expectErrors(page, []);
+  });
+
   test('wraps a long error message so that it fits the screen of a phone', async () => {
     const server = await startServer();
     const page = await browser.newPage({ viewport: { width: 320, height: 600 } });
@@ -46,7 +63,7 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     await page.route('**/counters/incr', (route) => route.abort());
     await page.locator('#new-key').fill('tea');
     await page.locator('#new button').click();
-    await page.getByText('may or may not have been counted').waitFor();
+    await page.getByText('may or may not have worked').waitFor();
     const endOfText = `(() => {
       const range = document.createRange();
       range.selectNodeContents(document.querySelector('#new-error'));

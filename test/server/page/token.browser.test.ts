@@ -1,28 +1,51 @@
-/** Tests in Chromium that the server's page asks for a token until it has the right one. */
-import type { Browser, Page } from 'playwright-core';
-import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { eventually } from '../../support/eventually.ts';
+/** Tests in Chromium that the server's page asks for a token until it has the right one, and says nothing untrue. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Browser, BrowserContextOptions, Page, Request } from 'playwright-core';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { eventually, until } from '../../support/eventually.ts';
 import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
+import { temporaryDirectory } from '../../support/process/program.ts';
 import { startServer } from '../../support/process/server-process.ts';
+import {
+  addToNewKey,
+  expectErrors,
+  expectKeys,
+  holdResponses,
+  INCREMENTS,
+  LISTS,
+  openPage,
+  PHONE,
+  skipToRepair,
+} from './open-page.ts';
 
 const TOKEN = '+the-right-token~=';
+const NEXT_TOKEN = 'the-token-after-a-reload';
+/** May read the counters under `likes/`, and add 1 to them. */
+const RESTRICTED = 'only-likes';
+const KEYS = ['likes/tea', 'orders/tea'];
+const NOT_ACCEPTED = 'The server did not accept the token.';
+const NOT_LISTED = 'This token may not list these keys.';
 
-async function enter(page: Page, token: string) {
+const bearer = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
+
+async function enter(page: Page, token: string): Promise<void> {
   await page.locator('#token').fill(token);
-  await page.locator('#unlock button').click();
+  await page.getByRole('button', { name: 'Use token' }).click();
 }
 
-async function expectRefusal(page: Page) {
-  await page.getByText('The server did not accept the token.').waitFor();
-  expect(await page.locator('#unlock').isVisible()).toBe(true);
+async function replaceToken(page: Page, token: string): Promise<void> {
+  await page.getByRole('button', { name: 'Change token' }).click();
+  await enter(page, token);
 }
 
-/** Adds 1 to a counter, and resolves with the error that the page shows. */
-async function addOne(page: Page) {
-  await page.locator('#new-key').fill('tea');
-  await page.locator('#new button').click();
-  await page.locator('#new button[aria-busy=false]').waitFor();
-  return page.locator('#new-error').textContent();
+const addInRow = (page: Page, key: string): Promise<void> => page.getByLabel(`Add 1 to ${key}`).click();
+
+/** Waits until the page shows all counters, and nothing about the token except the button that changes it. */
+async function expectWorking(page: Page): Promise<void> {
+  await expectKeys(page, KEYS);
+  await eventually(async () => expect(await page.locator('main').innerText()).not.toMatch(/token/i));
+  await page.locator('#state', { hasText: 'live' }).waitFor();
 }
 
 describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, () => {
@@ -31,13 +54,41 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     browser = await launchChromium();
   });
 
-  async function open(...args: string[]) {
-    const server = await startServer({ args, env: { TOKEN } });
-    const page = await browser.newPage();
-    onTestFinished(() => page.close());
-    await page.goto(`http://127.0.0.1:${server.port}`);
-    return { server, page };
+  async function open(args: readonly string[] = [], options?: BrowserContextOptions) {
+    const directory = temporaryDirectory();
+    const [main, restricted] = [join(directory, 'token'), join(directory, 'tokens')];
+    writeFileSync(main, TOKEN);
+    writeFileSync(restricted, `${RESTRICTED} read likes/\n${RESTRICTED} increment:1 likes/\n`);
+    const server = await startServer({ args: ['--token-file', main, '--tokens-file', restricted, ...args] });
+    for (const key of KEYS) await server.increment(key, 1, bearer(TOKEN));
+    /** Replaces the server's main token with `NEXT_TOKEN`. */
+    const rotate = async (): Promise<void> => {
+      writeFileSync(main, NEXT_TOKEN);
+      server.signal('SIGHUP');
+      await until(async () => (await server.get('/counter/sync/k', bearer(NEXT_TOKEN))).status === 200);
+    };
+    const valueOf = async (key: string): Promise<number> => (await server.read(key, bearer(TOKEN))).value;
+    return { server, rotate, valueOf, page: await openPage(browser, server, options) };
   }
+
+  test('a locked page asks for the token, shows health and peers, and has no error or claim about counters', async () => {
+    const { page } = await open(['--node-id', 'n1']);
+    await page.locator('#token:focus').waitFor();
+    await eventually(async () =>
+      expect((await page.locator('body').innerText()).split(/\s*\n/)).toEqual([
+        'g-counter-server',
+        'n1',
+        'healthy',
+        'This server requires a token. It is kept until this tab is closed.',
+        'Use token',
+        'n1: no peers',
+      ]),
+    );
+    await enter(page, TOKEN);
+    await expectWorking(page);
+    await page.reload();
+    await expectWorking(page);
+  });
 
   describe.each([
     ['a typing error', 'the-wrong-token'],
@@ -47,25 +98,233 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     ['a control character', `${TOKEN}\u001b`],
     ['more characters than fit in a request', 'x'.repeat(20_000)],
   ])('that has %s', (_, wrong) => {
-    test('the page of a private server asks again for an invalid token, also after a reload', async () => {
+    test('is called wrong on a private server, also after a reload, until the right token works', async () => {
       const { page } = await open();
       await enter(page, wrong);
-      await expectRefusal(page);
+      await expectErrors(page, [NOT_ACCEPTED]);
       await page.reload();
-      await expectRefusal(page);
+      await expectErrors(page, [NOT_ACCEPTED]);
       await enter(page, TOKEN);
-      expect(await addOne(page)).toBe('');
+      await expectWorking(page);
     });
 
-    test('the page of a public server asks again for an invalid stored token at the first increment, and counts nothing', async () => {
-      const { server, page } = await open('--public');
-      await page.evaluate(`sessionStorage.setItem('token', ${JSON.stringify(wrong)})`);
+    test('is called wrong at once on a public server, also after a reload, and checking it counts nothing', async () => {
+      const { server, page, valueOf } = await open(['--public']);
+      await addInRow(page, 'likes/tea');
+      await enter(page, wrong);
+      await expectErrors(page, [
+        NOT_ACCEPTED,
+        'Could not add 1 to “likes/tea”, because that requires a valid token.',
+      ]);
       await page.reload();
-      expect(await addOne(page)).toBe('the token is wrong');
-      await expectRefusal(page);
+      await expectErrors(page, [NOT_ACCEPTED]);
       await enter(page, TOKEN);
-      await addOne(page);
-      await eventually(async () => expect((await server.read('tea')).value).toBe(1));
+      await expectWorking(page);
+      await addInRow(page, 'likes/tea');
+      await eventually(async () => expect(await valueOf('likes/tea')).toBe(2));
+      expect((await server.read('default')).value).toBe(0);
     });
+  });
+
+  describe('leaves no message once it works', () => {
+    test('in a row, or under the new key, which is kept', async () => {
+      const { page, valueOf } = await open(['--public']);
+      await addInRow(page, 'likes/tea');
+      await page.locator('.slip').first().waitFor();
+      await addToNewKey(page, 'likes/tea', '5');
+      await page.locator('#new-error').waitFor();
+      await enter(page, TOKEN);
+      await expectWorking(page);
+      await page.locator('#new button').click();
+      await eventually(async () => expect(await valueOf('likes/tea')).toBe(6));
+    });
+
+    test.each([
+      ['private', []],
+      ['public', ['--public']],
+    ])('if a %s server only gets the token after the user has entered it', async (_, args) => {
+      const { page, rotate } = await open(args);
+      await page.evaluate(`sessionStorage.setItem('token', '${NEXT_TOKEN}')`);
+      await page.reload();
+      await page.getByText(NOT_ACCEPTED).waitFor();
+      await rotate();
+      await skipToRepair(page);
+      await expectWorking(page);
+    });
+
+    test('if the refusal of an increment with the earlier token arrives late', async () => {
+      const { page } = await open(['--public']);
+      await addInRow(page, 'likes/tea');
+      await page.locator('#unlock').waitFor();
+      const { answered, release } = await holdResponses(page, INCREMENTS);
+      await addInRow(page, 'likes/tea');
+      await answered;
+      await enter(page, TOKEN);
+      await page.locator('#unlock').waitFor({ state: 'hidden' });
+      release();
+      await page.locator('.slip').first().waitFor();
+      await expectWorking(page);
+      await expectErrors(page, ['Could not add 1 to “likes/tea”. Try again.']);
+    });
+
+    test('if the refusals of requests that the locked page has repeated arrive late', async () => {
+      const { page } = await open();
+      await enter(page, 'the-wrong-token');
+      await page.getByText(NOT_ACCEPTED).waitFor();
+      const lists = await holdResponses(page, LISTS);
+      await skipToRepair(page);
+      await lists.answered;
+      // Keep the new event stream waiting, because its first event would replace the pending request for the list.
+      const ended = new Promise((done) => {
+        const onEnd = (request: Request): void => {
+          if (LISTS.test(request.url())) done(request);
+        };
+        page.on('requestfinished', onEnd).on('requestfailed', onEnd);
+      });
+      await page.route(/\/counters\/watch/, (route) => ended.then(() => route.continue()));
+      await enter(page, TOKEN);
+      lists.release();
+      await expectWorking(page);
+    });
+
+    test('if the verdict on an earlier token arrives last', async () => {
+      const { page } = await open(['--public']);
+      await addInRow(page, 'likes/tea');
+      const check = await holdResponses(page, '**/counter/sync/*');
+      await enter(page, 'the-wrong-token');
+      await check.answered;
+      await page.getByText('Checking the token…').waitFor();
+      await page.route('**/counter/sync/*', (route) => route.continue());
+      await enter(page, TOKEN);
+      await expectWorking(page);
+      const refusal = page.waitForResponse((response) => response.status() === 401);
+      check.release();
+      await (await refusal).finished();
+      await addInRow(page, 'orders/tea');
+      await page.locator('.value', { hasText: '2' }).waitFor();
+      expect(await page.locator('#unlock').isVisible()).toBe(false);
+    });
+  });
+
+  describe('that is restricted', () => {
+    test('can be replaced, also after a reload', async () => {
+      const { page } = await open();
+      await enter(page, RESTRICTED);
+      await page.reload();
+      await replaceToken(page, TOKEN);
+      await expectWorking(page);
+    });
+
+    test('lists and adds under its own prefix, and the page says what it does not permit', async () => {
+      const { page, valueOf } = await open();
+      await enter(page, RESTRICTED);
+      await page.getByText(NOT_LISTED).waitFor();
+      await page.locator('#state', { hasText: 'healthy' }).waitFor();
+      await expectErrors(page, []);
+      await page.locator('#prefix').fill('likes/');
+      await expectKeys(page, ['likes/tea']);
+      expect(await page.getByText(NOT_LISTED).isVisible()).toBe(false);
+      await addInRow(page, 'likes/tea');
+      await page.locator('.value', { hasText: '2' }).waitFor();
+
+      await page.locator('#prefix').fill('orders/');
+      await page.getByText(NOT_LISTED).waitFor();
+      await expectKeys(page, []);
+      expect(await page.locator('#shown').textContent()).toBe('');
+      await addToNewKey(page, 'orders/tea');
+      await expectErrors(page, ['Could not add 1 to “orders/tea”, because the token does not permit it.']);
+      expect(await valueOf('orders/tea')).toBe(1);
+
+      await page.locator('#prefix').fill('');
+      await replaceToken(page, TOKEN);
+      await expectWorking(page);
+    });
+  });
+
+  test('that the server has revoked locks the page again', async () => {
+    const { page, rotate } = await open();
+    await enter(page, TOKEN);
+    await expectWorking(page);
+    await rotate();
+    await expectErrors(page, [NOT_ACCEPTED]);
+    await expectKeys(page, []);
+    await enter(page, NEXT_TOKEN);
+    await expectWorking(page);
+  });
+
+  test('that is replaced during an increment does not make the retry count again', async () => {
+    const { page, valueOf } = await open(['--public']);
+    await page.evaluate(`sessionStorage.setItem('token', '${RESTRICTED}')`);
+    await page.reload();
+    await page.clock.pauseAt(Date.now() + 60_000);
+    await page.route(
+      INCREMENTS,
+      async (route) => {
+        await route.fetch();
+        await replaceToken(page, TOKEN);
+        await route.abort();
+      },
+      { times: 1 },
+    );
+    await addToNewKey(page, 'likes/tea');
+    await page.locator('#new-done').waitFor();
+    expect(await valueOf('likes/tea')).toBe(2);
+  });
+
+  test('is optional on a public server, where Cancel drops a wrong token', async () => {
+    const { page } = await open(['--public']);
+    await expectWorking(page);
+    await page.evaluate(`sessionStorage.setItem('token', 'the-wrong-token')`);
+    await page.reload();
+    await page.getByRole('button', { name: 'Cancel' }).click();
+    await expectWorking(page);
+    expect(await page.evaluate(`sessionStorage.getItem('token')`)).toBe('');
+  });
+
+  test('is not called wrong by a server that needs none', async () => {
+    const server = await startServer();
+    for (const key of KEYS) await server.increment(key);
+    const page = await openPage(browser, server);
+    await page.evaluate(`sessionStorage.setItem('token', 'of-an-earlier-server')`);
+    const checked = page.waitForResponse('**/counter/sync/*');
+    await page.reload();
+    await checked;
+    await expectWorking(page);
+  });
+
+  test('is asked for without moving the row under the pointer', async () => {
+    const { page } = await open(['--public']);
+    const button = page.getByLabel('Add 1 to orders/tea');
+    await button.hover();
+    const before = await button.boundingBox();
+    await button.click();
+    await page.locator('#token:focus').waitFor();
+    expect(Math.abs(Number((await button.boundingBox())?.y) - Number(before?.y))).toBeLessThan(1);
+  });
+
+  test('has a form that does not pass the second half of a double Enter on to a row', async () => {
+    const { page } = await open(['--public']);
+    await addInRow(page, 'likes/tea');
+    await page.locator('#token:focus').fill(TOKEN);
+    await page.keyboard.press('Enter');
+    await expectWorking(page);
+    await holdResponses(page, INCREMENTS);
+    await page.keyboard.press('Enter');
+    expect(await page.getByLabel('Add 1 to likes/tea').getAttribute('aria-busy')).toBe('false');
+    await page.keyboard.press('Tab');
+    expect(await page.evaluate('document.activeElement.ariaLabel')).toBe('Amount to add to likes/tea');
+  });
+
+  test('has a form that does not pass the second half of a double click on to a row', async () => {
+    const { page } = await open(['--public'], PHONE);
+    await page.evaluate(`sessionStorage.setItem('token', '${TOKEN}')`);
+    await page.reload();
+    await page.getByRole('button', { name: 'Change token' }).click();
+    await page.getByRole('button', { name: 'Cancel' }).click();
+    const button = page.getByLabel('Add 1 to likes/tea');
+    await button.hover();
+    await page.mouse.down({ clickCount: 2 });
+    await page.mouse.up({ clickCount: 2 });
+    expect(await button.getAttribute('aria-busy')).toBeNull();
   });
 });

@@ -1,0 +1,154 @@
+/** Tests the form "New key" of the server's page in Chromium: that it adds once, and what it keeps and says. */
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
+import { startServer } from '../../support/process/server-process.ts';
+import { addToNewKey, expectErrors, holdResponses, INCREMENTS, openPage, PHONE } from './open-page.ts';
+
+const settled = (page: Page): Promise<void> => page.locator('#new button[aria-busy=false]').waitFor();
+
+const fieldsOf = async (page: Page): Promise<string[]> => [
+  await page.locator('#new-key').inputValue(),
+  await page.locator('#new-amount').inputValue(),
+];
+
+type Press = (page: Page, clickCount: number) => Promise<void>;
+
+const PRESSES: readonly (readonly [string, Press])[] = [
+  [
+    'click',
+    async (page, clickCount) => {
+      await page.mouse.down({ clickCount });
+      await page.mouse.up({ clickCount });
+    },
+  ],
+  ['Enter', (page) => page.keyboard.press('Enter')],
+];
+
+describe.skipIf(!hasChromium)(`the form for a new key${chromiumSuffix}`, () => {
+  let browser: Browser;
+  beforeAll(async () => {
+    browser = await launchChromium();
+  });
+
+  async function open(args: readonly string[] = [], options?: BrowserContextOptions) {
+    const server = await startServer({ args });
+    return { server, page: await openPage(browser, server, options) };
+  }
+
+  describe.each(PRESSES)('adds once after a double %s', (_, press) => {
+    /** Fills in the form, and returns a function that counts the increments which the page has begun to send. */
+    async function prepare(page: Page): Promise<() => Promise<number>> {
+      await page.locator('#new-key').fill('tea');
+      await page.locator('#new-amount').fill('100');
+      await page.locator('#new button').hover();
+      await page.evaluate(`{
+        const send = fetch;
+        globalThis.posts = 0;
+        globalThis.fetch = (url, options) => {
+          if (options.method === 'POST') posts++;
+          return send(url, options);
+        };
+      }`);
+      return () => page.evaluate<number>('posts');
+    }
+
+    test('if the response arrives between the two', async () => {
+      const { server, page } = await open();
+      const posts = await prepare(page);
+      await press(page, 1);
+      await settled(page);
+      await press(page, 2);
+      expect([await posts(), (await server.read('tea')).value]).toEqual([1, 100]);
+      expect(await page.locator('#new-done').textContent()).toBe('Added 100 to “tea”.');
+    });
+
+    test('if the response is slow', async () => {
+      const { server, page } = await open();
+      const posts = await prepare(page);
+      const { release } = await holdResponses(page, INCREMENTS);
+      await press(page, 1);
+      await press(page, 2);
+      release();
+      await settled(page);
+      expect([await posts(), (await server.read('tea')).value]).toEqual([1, 100]);
+    });
+
+    test("if a gateway's error hides that the first has counted", async () => {
+      const { server, page } = await open();
+      const posts = await prepare(page);
+      await page.route(INCREMENTS, (route) =>
+        route.fetch().then(() => route.fulfill({ status: 502, json: {} })),
+      );
+      await press(page, 1);
+      await settled(page);
+      await press(page, 2);
+      expect([await posts(), (await server.read('tea')).value]).toEqual([1, 100]);
+    });
+  });
+
+  test('adds again if the user types the same key again', async () => {
+    const { server, page } = await open();
+    for (let time = 1; time <= 2; time++) {
+      await addToNewKey(page, 'tea');
+      await settled(page);
+    }
+    expect((await server.read('tea')).value).toBe(2);
+  });
+
+  test.each([
+    ['counts', 'tea'],
+    ['is refused', 'x'.repeat(300)],
+  ])('keeps what the user types while a slow increment %s', async (_, key) => {
+    const { page } = await open();
+    const { release } = await holdResponses(page, INCREMENTS);
+    await addToNewKey(page, key, '100');
+    await page.locator('#new-key').fill('coffee');
+    await page.locator('#new-amount').fill('7');
+    release();
+    await settled(page);
+    expect(await fieldsOf(page)).toEqual(['coffee', '7']);
+  });
+
+  test('does not send an invalid amount', async () => {
+    const { page } = await open();
+    await addToNewKey(page, 'tea', '0');
+    expect(await page.locator('#new-amount:invalid:focus').count()).toBe(1);
+    expect(await page.locator('#new button').getAttribute('aria-busy')).toBeNull();
+  });
+
+  test.each([
+    ['x'.repeat(300), '2', 'keys are limited to 256 bytes, without control characters'],
+    ['full', '2', 'the value would be too large'],
+    ['second', '2', 'the server had reached --max-counters'],
+  ])(
+    'explains refusal %$ in plain words, and puts the key and the amount back',
+    async (key, amount, reason) => {
+      const { server, page } = await open(['--max-counters', '1']);
+      await server.increment('full', Number.MAX_SAFE_INTEGER);
+      await addToNewKey(page, key, amount);
+      await expectErrors(page, [`Could not add ${amount} to “${key}”, because ${reason}.`]);
+      expect(await fieldsOf(page)).toEqual([key, amount]);
+    },
+  );
+
+  test('claims no value that a later increment makes untrue, and drops its message when the user types', async () => {
+    const { server, page } = await open();
+    await addToNewKey(page, 'likes');
+    await settled(page);
+    await server.increment('likes', 41);
+    await page.getByText('42', { exact: true }).waitFor();
+    expect(await page.locator('#new-done').textContent()).toBe('Added 1 to “likes”.');
+    await page.locator('#new-key').fill('t');
+    expect(await page.locator('#new-done').isVisible()).toBe(false);
+  });
+
+  test('keeps its button on the screen of a phone after an increment of a long key', async () => {
+    const { page } = await open([], PHONE);
+    await addToNewKey(page, 'k'.repeat(200));
+    await page.locator('#new-done').waitFor();
+    const button = await page.locator('#new button').boundingBox();
+    expect(Number(button?.x) + Number(button?.width)).toBeLessThanOrEqual(320);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(320);
+  });
+});
