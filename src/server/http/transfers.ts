@@ -31,7 +31,7 @@ const MAX_TRANSFER_BYTES = 128 * 2 ** 20;
 /** This is lower than the size of a small response, because the response to a batch is several times as long as its body. */
 const SMALL_BODY_BYTES = 4096;
 /** The page at `/` has to be small, because liveness checks request it. */
-export const SMALL_RESPONSE_BYTES = 32_768;
+export const SMALL_RESPONSE_BYTES = 40_960;
 /** Node.js writes a short string faster than a Buffer, but keeps two copies of it while the write waits. */
 const MAX_STRING_BYTES = 4096;
 /** A body has stalled if no byte of it has arrived for this long. */
