@@ -105,8 +105,8 @@ export interface OtherMembers {
    * that they acknowledged before the call, and otherwise with the reason. Rejects if the disk has failed.
    */
   collect(key: string): Promise<ApiError | undefined>;
-  /** Returns the error for an increment of a counter whose lower bound has not been converted into a total yet. */
-  refusalOfIncrement(key: string): ApiError;
+  /** Returns the error for increments of counters whose lower bounds have not been converted into totals yet. */
+  refusalOfIncrement(keys: readonly string[]): ApiError;
 }
 
 /** The delay between attempts to write to a disk that has failed or is full. */
@@ -314,9 +314,9 @@ export class DiskStore implements Store {
       withHashes(increments),
       this.#options.limits,
     );
-    for (const [key, state] of states) {
-      if (isBounded(state) && this.otherMembers?.exist) throw this.otherMembers.refusalOfIncrement(key);
-    }
+    const bounded: string[] = [];
+    for (const [key, state] of states) if (isBounded(state)) bounded.push(key);
+    if (bounded.length > 0 && this.otherMembers?.exist) throw this.otherMembers.refusalOfIncrement(bounded);
     const counted = hasCounted.filter(Boolean).length;
     if (counted === 0 && idempotency === undefined) {
       await this.#groupCommit.newestBatch?.committed;
