@@ -13,12 +13,15 @@
  * A counter can also have a stored bound, from a time when its server was alone or from an earlier release. This file
  * converts such a bound in the same way, as soon as all members answer. Until then, the store refuses increments of that
  * counter. The bound stays in the counter afterward, but has no effect, because the sum has reached it.
+ *
+ * Converting thousands of bounds takes minutes, so a counter whose increment has been refused goes before the idle ones.
+ * The refusal names the counters that have to wait, so that a client can send the rest of its batch without them.
  */
 import { differenceUpTo, type Totals, zero } from '../../common/crdt/counter-state.ts';
 import { type GCounter, merge } from '../../common/crdt/g-counter.ts';
 import { type Clock, pause } from '../../common/runtime/clock.ts';
 import type { Log } from '../../common/runtime/log.ts';
-import { ApiError, overflow } from '../store/api-error.ts';
+import { ApiError, type ErrorDetails, overflow } from '../store/api-error.ts';
 import type { OtherMembers } from '../store/disk/disk-store.ts';
 import { isAway, type Member } from './member.ts';
 import type { Membership } from './membership.ts';
@@ -51,6 +54,8 @@ export class LowerBounds implements OtherMembers {
   /** The round that has not begun yet. Requests share it, so that they cannot use up the connections to the peers. */
   #next: { readonly keys: Set<string>; readonly fetched: Promise<Fetched> } | undefined;
   #latest: Promise<unknown> = Promise.resolve();
+  /** The counters whose increments have been refused since the last attempt to convert them, in order of arrival. */
+  readonly #wanted = new Set<string>();
   #isConverting = false;
   #hasWarned = false;
   #isStopped = false;
@@ -70,10 +75,11 @@ export class LowerBounds implements OtherMembers {
     return absent.length === 0 ? undefined : unavailable(`raising ${JSON.stringify(key)}`, absent);
   }
 
-  refusalOfIncrement(key: string): ApiError {
-    const what = `${JSON.stringify(key)} has a lower bound, which has to become a total before the next increment. That`;
+  refusalOfIncrement(keys: readonly string[]): ApiError {
+    for (const key of keys) this.#wanted.add(key);
+    const what = `${JSON.stringify(keys[0])} has a lower bound, which has to become a total before the next increment. That`;
     const absent = this.#absent();
-    const refusal = unavailable(what, absent);
+    const refusal = unavailable(what, absent, { keys });
     if (absent.length > 0 && !this.#hasWarned) {
       this.#hasWarned = true;
       this.#options.warn(refusal.message);
@@ -101,12 +107,34 @@ export class LowerBounds implements OtherMembers {
     while (this.#canConvert()) {
       const keys = [...replica.counters.bounded];
       for (let at = 0; at < keys.length && this.#canConvert(); at += ROUND_COUNTERS) {
-        // A conversion only rejects if the disk has failed, which the health check reports.
-        await Promise.allSettled(keys.slice(at, at + ROUND_COUNTERS).map((key) => this.#convert(key)));
+        await this.#convertWanted();
+        await this.#convertRound(keys.slice(at, at + ROUND_COUNTERS));
       }
       if (replica.counters.bounded.size > 0) await pause(clock, RETRY_MS);
     }
     this.#isConverting = false;
+  }
+
+  /**
+   * Converts the counters that somebody is waiting for. It stops after a round in which a conversion has failed, so that
+   * constant increments of such a counter cannot keep the idle counters waiting forever.
+   */
+  async #convertWanted(): Promise<void> {
+    const { replica } = this.#options;
+    while (this.#wanted.size > 0 && this.#canConvert()) {
+      const keys = [...this.#wanted].slice(0, ROUND_COUNTERS);
+      await this.#convertRound(keys);
+      for (const key of keys) this.#wanted.delete(key);
+      if (keys.some((key) => replica.counters.bounded.has(key))) return;
+    }
+  }
+
+  /** Converts those of the counters that still have a bound, with one round of fetches. */
+  async #convertRound(keys: readonly string[]): Promise<void> {
+    if (!this.#canConvert()) return;
+    const { bounded } = this.#options.replica.counters;
+    // A conversion only rejects if the disk has failed, which the health check reports.
+    await Promise.allSettled(keys.filter((key) => bounded.has(key)).map((key) => this.#convert(key)));
   }
 
   async #convert(key: string): Promise<void> {
@@ -176,9 +204,9 @@ export class LowerBounds implements OtherMembers {
 }
 
 /** Returns an error which says that an action has to wait for the members in `absent`. `what` names that action. */
-function unavailable(what: string, absent: readonly string[]): ApiError {
+function unavailable(what: string, absent: readonly string[], details?: ErrorDetails): ApiError {
   const needs = `${what} needs an answer from every server of the cluster`;
-  if (absent.length === 0) return new ApiError('unavailable', `${needs}: try again in a second`);
+  if (absent.length === 0) return new ApiError('unavailable', `${needs}: try again in a second`, details);
   const line = `${needs}, but there is none from ${absent.join(', ')}: start ${absent.length === 1 ? 'that server' : 'those servers'}`;
-  return new ApiError('unavailable', withRemovalAdvice(line, absent));
+  return new ApiError('unavailable', withRemovalAdvice(line, absent), details);
 }

@@ -13,7 +13,7 @@ import {
 } from './idempotency-key.ts';
 import { countedReply } from './negotiation.ts';
 import { GARBLED, isGarbled, type Parameter } from './query.ts';
-import { jsonReply, type Reply, valueAfter } from './reply.ts';
+import { errorReply, jsonReply, type Reply, valueAfter } from './reply.ts';
 import { type Context, type Exchange, type HeaderDocs, json, key, type RequestBody, route } from './route.ts';
 import { nameOf, objectOf, optional, type Shape, wholeNumber } from './shape.ts';
 import type { Grant } from './tokens.ts';
@@ -170,6 +170,13 @@ function countIncrements(
   return context.store.increment(permitted, idempotency);
 }
 
+/** Returns the reply for a refusal that names the counters which have to wait. Throws any other error again. */
+function waitingReply(error: unknown): Reply {
+  if (!(error instanceof ApiError) || error.details.keys === undefined) throw error;
+  const { code, message, details } = error;
+  return { ...errorReply(error), body: JSON.stringify({ error: { code, message, keys: details.keys } }) };
+}
+
 /** Returns the OpenAPI descriptions of the successful responses of a route that increments a single counter. */
 const responsesOf = (answer: typeof counted) => ({
   200: { ...answer, canBeText: true, headers: scope },
@@ -202,8 +209,12 @@ async function countOne(
   const token = badgeQuery(access, grant, search, name);
   const page =
     returnUrl(access, request, body.return_to) ?? (token === undefined ? undefined : badge + token);
-  const result = await countIncrements(context, exchange, 'one', [one]);
-  return countedReply(request, valueAfter(result), jsonOf(result, one), page, scopeHeader(store));
+  try {
+    const result = await countIncrements(context, exchange, 'one', [one]);
+    return countedReply(request, valueAfter(result), jsonOf(result, one), page, scopeHeader(store));
+  } catch (error) {
+    return waitingReply(error);
+  }
 }
 
 /** Returns the JSON member `counted` for an increment with `once`. Other increments always count, so they get `''`. */
@@ -283,7 +294,8 @@ export const incrementMany = route('POST /counters/incr', {
     tag: 'Counters',
     summary: 'Increment several counters at once',
     description:
-      'The batch is atomic: either all increments are counted, or none. The same key may appear more than once.',
+      'The batch is atomic: either all increments are counted, or none. The same key may appear more than once. ' +
+      'If only some of the counters have to wait, the error `unavailable` lists them in its field `keys`.',
     headers: retryKey,
     responses: {
       200: {
@@ -300,9 +312,13 @@ export const incrementMany = route('POST /counters/incr', {
   },
   async handle(context, exchange) {
     const all = exchange.body.increments;
-    const result = await countIncrements(context, exchange, 'many', all);
-    const results = all.map((each, index) => incrementJson(result, each, index));
-    return jsonReply(`{"results":[${results.join(',')}]}`, 200, scopeHeader(context.store));
+    try {
+      const result = await countIncrements(context, exchange, 'many', all);
+      const results = all.map((each, index) => incrementJson(result, each, index));
+      return jsonReply(`{"results":[${results.join(',')}]}`, 200, scopeHeader(context.store));
+    } catch (error) {
+      return waitingReply(error);
+    }
   },
 });
 

@@ -1,9 +1,11 @@
 /** Tests `POST /sync`, merges with `floor`, and stored lower bounds in a cluster of whole servers, in virtual time. */
 import { expect, test } from 'vitest';
 import { DIFFERENCE, LOWER_BOUND } from '../../../src/common/crdt/counter-state.ts';
+import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
 import { LowerBounds } from '../../../src/server/cluster/lower-bounds.ts';
 import type { Host } from '../../../src/server/simulation/peers/host.ts';
 import { addressOfNode } from '../../../src/server/simulation/peers/peer.ts';
+import { ApiError } from '../../../src/server/store/api-error.ts';
 import { begin } from '../../support/cluster/sim-machines.ts';
 
 const outcome = (request: Promise<number>) =>
@@ -15,7 +17,7 @@ const raise = (host: Host, count: number, key = 'k') =>
 const mergeAt = (host: Host, parts: Record<string, number>) =>
   outcome(host.request(async ({ store }) => (await store.merge('k', new Map(Object.entries(parts)))).value));
 
-/** Stores a lower bound as it is, as release 1.1.25 did. */
+/** Stores a lower bound as it is, as a server without peers does. */
 const storeBound = (host: Host, bound: number, key = 'k') =>
   host.request(({ store }) => store.mergeAll(new Map([[key, new Map([[LOWER_BOUND, bound]])]])));
 
@@ -214,6 +216,70 @@ test.each(['starts again', 'is removed'])(
     expect(await count(b)).toBe(1002);
   },
 );
+
+test('the refusal of a batch names all of its counters that have a stored bound, and no others', async () => {
+  const { a, c, run } = await cluster();
+  c.kill();
+  await run(Promise.all([storeBound(a, 1000, 'k'), storeBound(a, 1000, 'l')]));
+  const increments = ['k', 'other', 'l', 'k'].map((key) => ({ key, amount: 1 }));
+  const [refused] =
+    (await run(Promise.allSettled([a.request(({ store }) => store.increment(increments))]))) ?? [];
+  expect(refused).toMatchObject({ reason: { code: 'unavailable', details: { keys: ['k', 'l'] } } });
+});
+
+/** Creates a cluster whose first server has many stored bounds, and has begun to convert them. */
+async function withIdleBounds() {
+  const world = await cluster();
+  const keys = Array.from({ length: 99 }, (_, n) => `k${n}`);
+  const bounds = new Map(keys.map((key) => [key, new Map([[LOWER_BOUND, 100]])]));
+  world.holdUpdates();
+  await world.run(world.a.request(({ store }) => store.mergeAll(bounds)));
+  world.a.peer?.cluster.lowerBounds.convertStored();
+  const idle = () => world.a.peer?.store.counters.bounded.size ?? NaN;
+  return { ...world, idle };
+}
+
+test('a counter that somebody increments is converted right after the running round, before the idle ones', async () => {
+  const { a, pass, count, idle } = await withIdleBounds();
+  expect(await count(a, 'k98')).toBe('unavailable');
+  while (a.peer?.store.counters.bounded.has('k98') === true) await pass(1);
+  expect(idle()).toBe(99 - 64 - 1);
+  expect(await count(a, 'k98')).toBe(101);
+});
+
+test('constant increments of a counter whose conversion fails do not keep the idle counters from being converted', async () => {
+  const bounded = new Set(['stuck', 'idle']);
+  const rounds: string[] = [];
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- The mock has only what a conversion uses.
+  const bounds = new LowerBounds({
+    replica: { counters: { bounded, get: () => undefined } },
+    membership: {
+      peers: () => [{ process: { id: 'b' } }],
+      knownNodeIds: () => ['b'],
+      unidentified: () => [],
+    },
+    clock: new VirtualClock(),
+  } as never);
+  const ended = new Promise<void>((resolve) => {
+    bounds.collect = (key) => {
+      rounds.push(key);
+      if (key === 'idle' || rounds.length === 100) {
+        bounds.stop();
+        resolve();
+      }
+      return Promise.resolve(new ApiError('overflow', ''));
+    };
+  });
+  // Somebody increments the counter again whenever the server looks at its bound.
+  bounded.has = () => {
+    bounds.refusalOfIncrement(['stuck']);
+    return true;
+  };
+  bounds.refusalOfIncrement(['stuck']);
+  bounds.convertStored();
+  await ended;
+  expect(rounds).toEqual(['stuck', 'stuck', 'idle']);
+});
 
 test("an increment is refused while a lower bound above its counter's value is still being written", async () => {
   const { a, run } = await cluster();
