@@ -1,9 +1,4 @@
-/**
- * Extracts values from the servers' JSON responses.
- *
- * The client never reads the totals of individual nodes. Node names are the only object keys that can contain escapes,
- * and some versions of V8 parse such keys wrongly (nodejs/node#63785).
- */
+/** Extracts values from the servers' JSON responses. */
 
 /** A counter as a server reports it. */
 export interface Counter {

@@ -3,7 +3,8 @@
  *
  * To resume a stream, the client sends the id of the last event, and the server continues after that event. If the
  * server does not know the event, it sends `reset`. The client then lists all counters from that same server, because
- * another server in a cluster might be further behind.
+ * another server in a cluster might be further behind. The events for a restricted token have no ids, so such a watch
+ * lists the counters after every reconnection.
  */
 import { abortedWith } from './abort.ts';
 import { CounterError } from './counter-error.ts';
@@ -41,6 +42,8 @@ async function* follow(
   let route: ReadRoute | undefined = pool.routeForRead(limits);
   let [endpoint] = route.endpoints;
   let lastEventId = '';
+  /** Whether the watch has yielded all counters, and has only been following their changes since. */
+  let isFollowing = false;
   /** When each server's `Retry-After` ends. A server that is full must not delay the attempt at another server. */
   const notBeforeMs = new Map<Endpoint, number>();
   /** The deadline for the first event. */
@@ -66,6 +69,7 @@ async function* follow(
           untilMs = Infinity;
           if (type === 'reset') {
             lastEventId = '';
+            isFollowing = false;
             yield* pages(pool, prefix, { signal: ended, timeoutMs: Infinity }, { endpoints: [endpoint] });
           } else {
             const counter = counterFrom(JSON.parse(data));
@@ -73,6 +77,7 @@ async function* follow(
             yield counter;
           }
           lastEventId = id;
+          isFollowing = true;
         }
         // A server begins every new watch with an event.
         if (route !== undefined) cause = new CounterError('http_200', NOT_FROM_A_SERVER);
@@ -91,8 +96,8 @@ async function* follow(
     }
     const nowMs = pool.platform.nowMs();
     notBeforeMs.set(endpoint, nowMs + retryAfterMs);
-    // Only the same server can resume after the last event, so it gets a second attempt.
-    if (failures > 1 || lastEventId === '')
+    // The same server gets a second attempt, because another one cannot resume the stream, and can have older values.
+    if (failures > 1 || !isFollowing)
       endpoint = endpoints[(endpoints.indexOf(endpoint) + 1) % endpoints.length] ?? endpoint;
     const requestedMs = Math.max(0, (notBeforeMs.get(endpoint) ?? nowMs) - nowMs);
     const backoffMs = retryDelayMs(pool.platform, Math.max(1, failures));

@@ -25,6 +25,8 @@ export interface Refusal {
   /** The error code. Without a code, the body is not JSON, like a response that does not come from g-counter. */
   readonly code?: string;
   readonly message?: string;
+  /** The field `keys` of the error, which names the counters that have to wait. */
+  readonly keys?: readonly string[];
   /** The body, if there is no error code. */
   readonly body?: string;
   /** The header `Retry-After`, in seconds or as a date. The virtual clock starts on 1 January 1970. */
@@ -76,6 +78,14 @@ export class FakeServer {
   health: Fate = 'whole';
   /** The fates of the next increment requests. Once the list is empty, requests succeed. Servers can share one list. */
   fates: Fate[] = [];
+  /** If this is set, it is the fate of every request, including health checks. */
+  outage: Fate | undefined;
+  /** How long a request takes to reach the server. */
+  delayMs = 1;
+  /** The counters that wait for the conversion of their lower bounds. */
+  readonly waiting = new Set<string>();
+  /** The number of health checks that have been sent to the server. */
+  checks = 0;
   /** Returns the server that gets the next request to this address. Tests replace it to simulate a load balancer. */
   reached: () => FakeServer = () => this;
   readonly #clock: VirtualClock;
@@ -93,8 +103,10 @@ export class FakeServer {
   }
 
   async take(path: string, init: RequestInit): Promise<HttpResponse> {
-    const fate = path === '/health' ? this.health : this.#fateOf(path, init);
-    await this.#pass(1);
+    if (path === '/health') this.checks++;
+    const ownFate = path === '/health' ? this.health : this.#fateOf(path, init);
+    const fate = this.outage ?? ownFate;
+    await this.#pass(this.delayMs);
     if (fate === 'no request') throw new TypeError('the request was lost');
     if (fate === 'no connection') throw new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } });
     if (typeof fate === 'object' && fate.isCounted !== true) return refused(fate);
@@ -152,6 +164,8 @@ export class FakeServer {
       if (earlier.request === request) return response(200, earlier.text);
       return refused({ status: 422, code: 'idempotency_key_reused' });
     }
+    const keys = increments.map(({ key }) => key).filter((key) => this.waiting.has(key));
+    if (keys.length > 0) return refused({ status: 503, code: 'unavailable', keys, retryAfterS: 1 });
     const results = increments.map(({ key, amount, once }) => {
       const visitor = JSON.stringify([key, once]);
       if (once === undefined || !visitors.has(visitor)) values.set(key, this.value(key) + amount);
@@ -234,8 +248,8 @@ export function requestFrom(path: string, { headers, body }: RequestInit): Incre
   return { id, increments };
 }
 
-function refused({ status, code, message = 'no', body = 'no', retryAfterS }: Refusal): HttpResponse {
-  const text = code === undefined ? body : JSON.stringify({ error: { code, message } });
+function refused({ status, code, message = 'no', keys, body = 'no', retryAfterS }: Refusal): HttpResponse {
+  const text = code === undefined ? body : JSON.stringify({ error: { code, message, keys } });
   return response(status, text, retryAfterS === undefined ? {} : { 'retry-after': `${retryAfterS}` });
 }
 
@@ -253,5 +267,6 @@ export const response = (
 /** Rejects when the client aborts the request. */
 export const aborted = (signal: AbortSignal | null | undefined): Promise<never> =>
   new Promise((_, reject) => {
+    if (signal?.aborted) reject(new TypeError('aborted'));
     signal?.addEventListener('abort', () => reject(new TypeError('aborted')));
   });

@@ -19,7 +19,7 @@ test.each<[string, (abort: AbortController, pool: Pool) => void, number]>([
   ['ends immediately if its signal is already aborted', (abort) => abort.abort(), 0],
 ])('Pool.sleep %s', async (_, happens, durationMs) => {
   const clock = new VirtualClock();
-  const pool = new Pool([], undefined, new FakePlatform(clock, []));
+  const pool = new Pool(['http://server'], undefined, new FakePlatform(clock, []));
   const abort = new AbortController();
   happens(abort, pool);
   await clock.run(pool.sleep(5000, abort.signal));

@@ -474,6 +474,31 @@ test('a watch that moves to another server after its start does not move reads',
   expect(await askedBy(read)).toEqual([0]);
 });
 
+test('a watch whose events have no ids reconnects to the same server, and lists the counters again', async () => {
+  const asked: string[] = [];
+  let value = 0;
+  const client = new CounterClient({
+    endpoints: ['http://server-0', 'http://server-1'],
+    async fetch(address, { headers }) {
+      const url = new URL(address);
+      if (url.pathname !== '/counters/watch') return answer(url, ++value);
+      asked.push(`${url.hostname} ${new Headers(headers).has('last-event-id')}`);
+      return new Response(`event: reset\ndata: {}\n\ndata: {"key":"changed","value":${value}}\n\n`);
+    },
+  });
+  const counters = client.watch();
+  const seen: unknown[] = [];
+  for (let n = 0; n < 4; n++) seen.push(Object(await outcomeOf(counters.next())).value);
+  await counters.return();
+  expect(seen).toEqual([
+    { key: 'k', value: 1 },
+    { key: 'changed', value: 0 },
+    { key: 'k', value: 2 },
+    { key: 'changed', value: 1 },
+  ]);
+  expect(asked).toEqual(['server-0 false', 'server-0 false']);
+});
+
 describe.each([
   '<html></html>',
   '{}',

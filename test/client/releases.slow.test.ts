@@ -110,6 +110,14 @@ describe.skipIf(!hasLastRelease).each<[Version, Version]>([
       expect(values).toEqual([1, 2, 2, 3, 3]);
     });
 
+    test("the client counts a call with the caller's own key once, although messages are lost and duplicated", async () => {
+      const server = await startServer(serverOf(ofServer));
+      const proxy = await Proxy.open(server.port, losses());
+      for (const idempotencyKey of ['order-1', 'order-2', 'order-1', 'order-3', 'order-2'])
+        await open(ofClient, proxy).increment('orders', 1, { idempotencyKey });
+      expect((await server.read('orders')).value).toBe(3);
+    });
+
     test('the client counts exactly with a token that only permits adding 1 to one key', async () => {
       const server = await startRestricted(ofServer, 'increment-key:1 views');
       const client = open(ofClient, await Proxy.open(server.port, losses()), { token: RESTRICTED_TOKEN });

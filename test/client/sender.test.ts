@@ -72,7 +72,7 @@ describe('an increment with the option idempotencyKey', () => {
       );
       await clock.run(Promise.all(calls));
       expect(server.asked.filter(({ id }) => id === 'order-17')).toMatchObject([{ keys: ['m'] }]);
-      expect(server.asked).toHaveLength('once' in options ? 3 : 2);
+      expect(server.asked).toHaveLength(2);
     },
   );
 

@@ -1,0 +1,231 @@
+/**
+ * Keeps the calls that have not been sent, and decides when they are sent, and to which server.
+ *
+ * **Which server.** In a cluster, only the server that has counted a call remembers its visitor (`once`) or its
+ * idempotency key. A repeat can come from another process, so all clients send such calls to the same server: the first
+ * one in `endpoints`.
+ *
+ * 1. An ordinary call goes to the usual server (see pool.ts), or to any other healthy server.
+ * 2. A call with the caller's own idempotency key only goes to the first server, and waits for it.
+ * 3. A call with `once` goes to the first server, unless that server fails a request that began *after* the call was
+ *    made. An earlier failure proves nothing, because the server may have restarted since. The call then becomes an
+ *    ordinary call, because likes must keep counting.
+ *
+ * Servers on etcd share their visitors and keys, so all calls are ordinary calls there. Each kind of call has its own
+ * queue, and the queues take turns, so a call that waits for the first server holds up no other kind.
+ *
+ * **Waiting counters.** A server can refuse a batch because one of its counters has to wait (see verdict.ts). While
+ * the sender retries that counter's increments, new calls for the counter are *held* in a queue of their own. Otherwise,
+ * they would get every new batch refused.
+ */
+import { type Call, type Entry, MAX_ENTRIES, callersKeyOf, entryOf } from './batch.ts';
+import { CounterError } from './counter-error.ts';
+import type { Endpoint } from './endpoint.ts';
+import { HealthChecks } from './health-checks.ts';
+import type { Pool } from './pool.ts';
+import { Queue } from './queue.ts';
+
+/** The maximum number of batches in flight to one server. Further calls stay in the queue, where they are summed. */
+const MAX_BATCHES = 4;
+/**
+ * The number of requests over which the queued increments are spread when the visitor leaves the page. There is no time
+ * to split and resend a rejected batch, so small batches limit how many increments one rejection takes with it.
+ */
+const LAST_BATCHES = 8;
+/**
+ * The share of its timeout for which a call with `once` waits for a health check. The call may have to wait for an
+ * earlier check too, and then still needs time to count at another server.
+ */
+const CHECK_SHARE = 1 / 3;
+
+/** What the dispatcher needs of the `Sender`. */
+interface Delivery {
+  /** Aborted when nothing may be sent any more. */
+  readonly finished: AbortSignal;
+  readonly send: (entries: readonly Entry[], endpoint: Endpoint) => void;
+  readonly reject: (entries: readonly Entry[], error: CounterError) => void;
+}
+
+export class Dispatcher {
+  readonly #pool: Pool;
+  readonly #delivery: Delivery;
+  readonly #checks: HealthChecks;
+  readonly #ordinary = new Queue();
+  readonly #withOwnKey = new Queue();
+  readonly #withOnce = new Queue();
+  /** The calls with `once` that were made before the running check of the first server began. */
+  readonly #beforeCheck = new Queue();
+  readonly #queues = [this.#beforeCheck, this.#withOnce, this.#withOwnKey, this.#ordinary];
+  /** For each waiting counter, its held calls and the server's refusal. */
+  readonly #held = new Map<string, { readonly queue: Queue; readonly error: CounterError }>();
+  /** The number of turns so far, which says whose turn is next. */
+  #turns = 0;
+  #isCheckingFirst = false;
+
+  constructor(pool: Pool, delivery: Delivery) {
+    this.#pool = pool;
+    this.#delivery = delivery;
+    this.#checks = new HealthChecks(pool, delivery.finished, (checked) => {
+      if (checked === pool.first) this.#rejectIfFirstRefuses();
+      this.dispatch();
+    });
+  }
+
+  /** Whether no call is queued, apart from held calls. */
+  get isEmpty(): boolean {
+    return this.#queues.every(({ isEmpty }) => isEmpty);
+  }
+
+  add(key: string, call: Call, once: string | undefined): void {
+    this.#queueFor(call.idempotencyKey, once).add(key, call, once);
+  }
+
+  /**
+   * Queues entries that have not counted, as a batch of their own. `isFirstDown` says that the first server has just
+   * failed to take them, so that calls with `once` need no health check to fail over.
+   */
+  requeue(group: Entry[], isFirstDown = false): void {
+    const [{ calls, once } = entryOf('')] = group;
+    this.#queueFor(callersKeyOf(calls), isFirstDown ? undefined : once).addGroup(group);
+  }
+
+  /** Forgets an entry whose last call has been withdrawn. */
+  dropEmpty(entry: Entry): void {
+    this.#ordinary.dropEmpty(entry);
+  }
+
+  /** Returns the error that explains why a call for the counter `key` has not been sent, if there is one. */
+  obstacleTo(call: Call, key: string): CounterError | undefined {
+    const { first, inTurn } = this.#pool;
+    return (this.#held.get(key) ?? (call.idempotencyKey === undefined ? inTurn[0] : first))?.error;
+  }
+
+  /** Holds further calls for these counters, which a server has refused with `error`, until they are released. */
+  hold(keys: Iterable<string>, error: CounterError): void {
+    for (const key of keys) if (!this.#held.has(key)) this.#held.set(key, { queue: new Queue(), error });
+  }
+
+  release(keys: Iterable<string>): void {
+    for (const key of keys) {
+      for (const group of this.#held.get(key)?.queue.takeAll() ?? []) this.requeue(group);
+      this.#held.delete(key);
+    }
+  }
+
+  /** Sends queued calls while a healthy server has room for them, and looks for the servers that other calls need. */
+  dispatch(): void {
+    if (this.#delivery.finished.aborted) return;
+    this.#sendInTurns(MAX_ENTRIES, (queue) => {
+      const endpoint = this.#healthyServerFor(queue);
+      return endpoint !== undefined && endpoint.batches < MAX_BATCHES ? endpoint : undefined;
+    });
+    if (!this.isEmpty) this.#lookForServers();
+  }
+
+  /** Sends all queued calls regardless of health and room, because the visitor is leaving the page. */
+  dispatchAll(): void {
+    if (this.#delivery.finished.aborted) return;
+    const most = Math.ceil(this.#queues.flatMap(({ entries }) => entries).length / LAST_BATCHES);
+    const serverFor = (queue: Queue): Endpoint | undefined => this.#lastServerFor(queue);
+    this.#sendInTurns(most, serverFor);
+    // Held calls are released last, so that they share no request with other calls.
+    this.release(this.#held.keys());
+    this.#sendInTurns(MAX_ENTRIES, serverFor);
+  }
+
+  #queueFor(idempotencyKey: string | undefined, once: string | undefined): Queue {
+    if (idempotencyKey !== undefined) return this.#withOwnKey;
+    return once !== undefined && this.#pool.endpoints.length > 1 ? this.#withOnce : this.#ordinary;
+  }
+
+  #needsFirst(queue: Queue): boolean {
+    return queue !== this.#ordinary && this.#pool.isShared !== true;
+  }
+
+  #healthyServerFor(queue: Queue): Endpoint | undefined {
+    const { first } = this.#pool;
+    if (!this.#needsFirst(queue)) return this.#pool.choose();
+    return first.isReady ? first : undefined;
+  }
+
+  /** There is no time for a health check when the page is left, so what the client knows of the first server decides. */
+  #lastServerFor(queue: Queue): Endpoint | undefined {
+    const { first } = this.#pool;
+    const mayFailOver = queue !== this.#withOwnKey && (first.failures > 0 || first.isSilent);
+    if (this.#needsFirst(queue) && !mayFailOver) return first;
+    return this.#pool.choose() ?? this.#pool.inTurn[0];
+  }
+
+  /** Sends one batch of at most `most` entries from each queue in turn, until no queue has both calls and a server. */
+  #sendInTurns(most: number, serverFor: (queue: Queue) => Endpoint | undefined): void {
+    for (let skipped = 0; skipped < this.#queues.length;) {
+      const queue = this.#queues[this.#turns++ % this.#queues.length];
+      const endpoint = queue?.isEmpty === false ? serverFor(queue) : undefined;
+      if (queue === undefined || endpoint === undefined) {
+        skipped++;
+        continue;
+      }
+      skipped = 0;
+      const entries = this.#withoutHeld(queue.take(most, endpoint.maxSum));
+      if (entries.length > 0) this.#delivery.send(entries, endpoint);
+    }
+  }
+
+  /** Moves the calls for waiting counters into the queues of those counters, and returns the other entries. */
+  #withoutHeld(entries: Entry[]): Entry[] {
+    if (this.#held.size === 0) return entries;
+    for (const { key, calls, once } of entries) {
+      const held = this.#held.get(key);
+      if (held !== undefined) for (const call of calls) held.queue.add(key, call, once);
+    }
+    return entries.filter(({ key }) => !this.#held.has(key));
+  }
+
+  /**
+   * Checks the health of the servers for which calls are waiting. If every server has rejected its health check, for
+   * example because of a wrong token, all queued calls fail.
+   */
+  #lookForServers(): void {
+    const { endpoints, first, isShared } = this.#pool;
+    const isAnyReady = endpoints.some(({ isReady }) => isReady);
+    if (!isAnyReady && first.error !== undefined && endpoints.every(({ isRefusing }) => isRefusing)) {
+      for (const endpoint of endpoints) endpoint.isRefusing = false;
+      for (const queue of this.#queues) this.#rejectAll(queue, first.error);
+      return;
+    }
+    if (isShared !== true && !first.isReady) {
+      if (!this.#withOnce.isEmpty && !this.#isCheckingFirst) void this.#failOverIfFirstIsDown();
+      if (!this.#withOwnKey.isEmpty) this.#checks.checkDue([first]);
+    }
+    // Until a server has answered, any server may show that all of them are on etcd.
+    if (!isAnyReady && (isShared !== false || !this.#ordinary.isEmpty)) this.#checks.checkDue(endpoints);
+  }
+
+  /** Checks the first server on behalf of the calls with `once` that have been made so far. */
+  async #failOverIfFirstIsDown(): Promise<void> {
+    this.#isCheckingFirst = true;
+    let timeoutMs = Infinity;
+    for (const { calls } of this.#withOnce.entries)
+      for (const call of calls) timeoutMs = Math.min(timeoutMs, call.timeoutMs);
+    for (const group of this.#withOnce.takeAll()) this.#beforeCheck.addGroup(group);
+    await this.#checks.checkFirst(timeoutMs * CHECK_SHARE);
+    for (const group of this.#beforeCheck.takeAll()) this.requeue(group, !this.#pool.first.isReady);
+    this.#isCheckingFirst = false;
+    this.dispatch();
+  }
+
+  /** Rejects the calls that only the first server may take, if its health check has shown that waiting is pointless. */
+  #rejectIfFirstRefuses(): void {
+    const { first, isShared } = this.#pool;
+    if (first.isRemoved) {
+      const text = `calls with idempotencyKey only go to the first endpoint, but ${first.url} is no longer part of its cluster: put another server first in the endpoints of all clients`;
+      this.#rejectAll(this.#withOwnKey, new CounterError('removed', text));
+    } else if (first.isRefusing && first.error !== undefined && isShared === false) {
+      this.#rejectAll(this.#withOwnKey, first.error);
+    }
+  }
+
+  #rejectAll(queue: Queue, error: CounterError): void {
+    for (const group of queue.takeAll()) this.#delivery.reject(group, error);
+  }
+}

@@ -1,0 +1,141 @@
+/** Runs several clients with random calls against three servers that fail and restart, in virtual time. */
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { type FakeServer, type FakeSettings, FakeStore, type Fate } from './fake-server.ts';
+import { begin } from './fake-setup.ts';
+
+const SETTINGS = { numRuns: 500, seed: Number(process.env['FUZZ_SEED'] ?? 1) };
+const CLUSTER = [{ name: 'first-server' }, { name: 'other-server' }, { name: 'third-server' }];
+
+type Kind = 'plain' | 'once' | 'key';
+type Step =
+  | { readonly does: 'call'; readonly kind: Kind; readonly client: number; readonly id: number }
+  | { readonly does: 'restart a client'; readonly client: number }
+  | { readonly does: 'stop'; readonly server: number; readonly outage: Fate }
+  | { readonly does: 'start'; readonly server: number }
+  | { readonly does: 'lose a response'; readonly server: number }
+  | { readonly does: 'wait'; readonly durationMs: number };
+
+const anyOutage = fc.constantFrom<Fate>('no connection', 'no request', 'silence', {
+  status: 503,
+  code: 'starting',
+});
+const anyClient = fc.nat(2);
+const anyDelays = fc.array(fc.integer({ min: 1, max: 100 }), { minLength: 3, maxLength: 3 });
+const anyCall = fc.record({
+  does: fc.constant('call' as const),
+  kind: fc.constantFrom<Kind>('plain', 'once', 'key'),
+  client: anyClient,
+  id: fc.nat(3),
+});
+const harmlessSteps: fc.WeightedArbitrary<Step>[] = [
+  { weight: 10, arbitrary: anyCall },
+  { weight: 2, arbitrary: fc.record({ does: fc.constant('restart a client'), client: anyClient }) },
+  {
+    weight: 4,
+    arbitrary: fc.record({ does: fc.constant('wait'), durationMs: fc.constantFrom(1, 30, 300, 3000) }),
+  },
+];
+const anyServer = fc.constantFrom(0, 0, 1, 2);
+const faults: fc.WeightedArbitrary<Step>[] = [
+  { weight: 2, arbitrary: fc.record({ does: fc.constant('stop'), server: anyServer, outage: anyOutage }) },
+  { weight: 3, arbitrary: fc.record({ does: fc.constant('start'), server: anyServer }) },
+  { weight: 1, arbitrary: fc.record({ does: fc.constant('lose a response'), server: anyServer }) },
+];
+const listOf = (steps: fc.WeightedArbitrary<Step>[]) =>
+  fc.array(fc.oneof(...steps), { maxLength: 60, size: 'max' });
+
+interface Made {
+  readonly kind: Kind;
+  /** Each visitor and each idempotency key has a counter of its own. */
+  readonly key: string;
+  /** Whether the first server was down when the call was made, or went down before the call was settled. */
+  hasMetOutage: boolean;
+  durationMs?: number;
+  outcome?: number | string;
+}
+
+/** Runs the steps. `firstOutage` is the state of the first server at the start. */
+async function run(settings: readonly FakeSettings[], delays: number[], steps: Step[], firstOutage?: Fate) {
+  const { clock, servers, server: first, newSender, outcome, pass } = begin({ servers: settings });
+  for (const [index, server] of servers.entries()) server.delayMs = delays[index] ?? 1;
+  first.outage = firstOutage;
+  const senders = [newSender(), newSender(), newSender()];
+  const calls: Made[] = [];
+
+  async function call(kind: Kind, client: number, id: number): Promise<void> {
+    const made: Made = { kind, key: `${kind}-${id}`, hasMetOutage: first.outage !== undefined };
+    calls.push(made);
+    const options = { plain: {}, once: { once: 'ann' }, key: { idempotencyKey: made.key } }[kind];
+    const startMs = clock.nowMs();
+    made.outcome = await outcome((senders[client] ?? newSender()).increment(made.key, 1, options));
+    made.durationMs = clock.nowMs() - startMs;
+  }
+
+  function stop(server: FakeServer, outage: Fate): void {
+    server.outage = outage;
+    if (server !== first) return;
+    for (const made of calls) if (made.outcome === undefined) made.hasMetOutage = true;
+  }
+
+  for (const step of steps) {
+    const server = ('server' in step ? servers[step.server] : undefined) ?? first;
+    if (step.does === 'call') void call(step.kind, step.client, step.id);
+    else if (step.does === 'restart a client') senders[step.client] = newSender();
+    else if (step.does === 'stop') stop(server, step.outage);
+    else if (step.does === 'start') server.outage = undefined;
+    else if (step.does === 'lose a response') server.fates.push('no answer');
+    else await pass(step.durationMs);
+  }
+  const stores = [...new Set(servers.map(({ store }) => store))];
+  const totalOf = (key: string): number =>
+    stores.reduce((sum, { values }) => sum + (values.get(key) ?? 0), 0);
+  return { calls, servers, totalOf, pass };
+}
+
+test('in a cluster, no key counts twice, and a visitor only counts twice after a call during an outage of the first server', async () => {
+  const property = fc.asyncProperty(
+    anyDelays,
+    listOf([...harmlessSteps, ...faults]),
+    fc.option(anyOutage, { nil: undefined, freq: 2 }),
+    async (delays, steps, firstOutage) => {
+      const { calls, servers, totalOf, pass } = await run(CLUSTER, delays, steps, firstOutage);
+      for (const server of servers) server.outage = undefined;
+      await pass(120_000);
+      for (const { kind, key, outcome } of calls) {
+        const repeats = calls.filter((each) => each.key === key);
+        expect(outcome).toBeTypeOf('number');
+        const duringOutage = repeats.filter(({ hasMetOutage }) => hasMetOutage).length;
+        const most = { plain: repeats.length, once: 1 + duringOutage, key: 1 }[kind];
+        expect(totalOf(key)).toBeGreaterThanOrEqual(kind === 'plain' ? repeats.length : 1);
+        expect(totalOf(key)).toBeLessThanOrEqual(most);
+      }
+    },
+  );
+  await fc.assert(property, SETTINGS);
+});
+
+test('while the first server of a cluster is dead, ordinary calls are not delayed, likes count, and keys wait', async () => {
+  const property = fc.asyncProperty(anyOutage, listOf(harmlessSteps), async (outage, steps) => {
+    const { calls, totalOf, pass } = await run(CLUSTER, [1, 1, 1], steps, outage);
+    await pass(5000);
+    for (const { key, outcome } of calls.filter(({ kind }) => kind === 'key'))
+      expect([outcome, totalOf(key)]).toEqual([undefined, 0]);
+    for (const { kind, durationMs } of calls.filter((each) => each.kind !== 'key'))
+      expect(durationMs).toBeLessThan(kind === 'once' && outage === 'silence' ? 2260 : 10);
+  });
+  await fc.assert(property, SETTINGS);
+});
+
+test('while the first server on etcd is dead, every call fails over without delay, and no repeat counts', async () => {
+  const property = fc.asyncProperty(anyOutage, listOf(harmlessSteps), async (outage, steps) => {
+    const shared = { scope: 'store', store: new FakeStore() } as const;
+    const { calls, totalOf, pass } = await run([shared, shared, shared], [1, 1, 1], steps, outage);
+    await pass(5000);
+    for (const { kind, key, durationMs } of calls) {
+      expect(durationMs).toBeLessThan(10);
+      expect(totalOf(key)).toBe(kind === 'plain' ? calls.filter((each) => each.key === key).length : 1);
+    }
+  });
+  await fc.assert(property, SETTINGS);
+});

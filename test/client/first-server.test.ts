@@ -1,0 +1,254 @@
+/** Tests which server gets a call with `once` or with the caller's own idempotency key, in virtual time. */
+import { describe, expect, test } from 'vitest';
+import { FakeStore, type Fate } from './fake-server.ts';
+import { begin } from './fake-setup.ts';
+
+const NAMED = [{ name: 'first-server' }, { name: 'other-server' }];
+const ONCE = { once: 'ann' };
+const OWN_KEY = { idempotencyKey: 'order-17' };
+const REMOVED = { status: 503, body: '{"status":"out"}' };
+const OUTAGES: readonly Fate[] = [
+  'no connection',
+  'no request',
+  'silence',
+  { status: 503, code: 'starting' },
+];
+
+const cluster = (options?: Parameters<typeof begin>[0]) => begin({ servers: NAMED, ...options });
+
+describe.each([ONCE, OWN_KEY, { ...ONCE, ...OWN_KEY }])('a call with %j', (options) => {
+  test('goes to the first server although another server answers sooner, and does not delay an ordinary call', async () => {
+    const { clock, server, other, add, timed } = cluster();
+    server.delayMs = 500;
+    const call = add('a', 1, options);
+    expect(await timed(add('b'))).toEqual([1, 2]);
+    expect([await clock.run(call), server.value('a'), other.value('a')]).toEqual([1, 1, 0]);
+  });
+
+  test.each(OUTAGES)(
+    'goes to the first server right after an outage (%j) has moved ordinary calls',
+    async (outage) => {
+      const { clock, server, other, add, pass } = cluster();
+      server.outage = outage;
+      await clock.run(add('b'));
+      await pass(60_000);
+      server.outage = undefined;
+      expect([await clock.run(add('a', 1, options)), server.value('a'), other.value('a')]).toEqual([1, 1, 0]);
+    },
+  );
+
+  test('makes ordinary calls follow it to the first server once it has counted there', async () => {
+    const { clock, server, other, add } = cluster();
+    server.delayMs = 5;
+    await clock.run(add('b'));
+    await clock.run(add('a', 1, options));
+    await clock.run(add('b'));
+    expect([server.value('b'), other.value('b')]).toEqual([1, 1]);
+  });
+
+  test('does not lead ordinary calls to a first server that has begun to hang', async () => {
+    const { clock, server, add, pass, timed } = cluster();
+    server.delayMs = 5;
+    await clock.run(add('b'));
+    await pass(100);
+    server.outage = 'silence';
+    void add('a', 1, options);
+    await pass(100);
+    expect(await timed(add('b'))).toEqual([2, 4]);
+  });
+
+  test.each(OUTAGES)(
+    'fails over without delay on etcd, if the first server has never been healthy (%j)',
+    async (outage) => {
+      const shared = { scope: 'store', store: new FakeStore() } as const;
+      const { server, add, timed } = begin({ servers: [shared, shared] });
+      server.outage = outage;
+      expect(await timed(add('a', 1, options))).toEqual([1, 2]);
+    },
+  );
+
+  test('goes to the first server when the page is left before any health check of that server has ended', async () => {
+    const { clock, server, other, platform, add } = cluster({ isPage: true });
+    server.delayMs = 500;
+    await clock.run(add('b'));
+    const call = add('a', 1, options);
+    await Promise.resolve();
+    platform.pageHide();
+    expect([server.asked.length, await clock.run(call), other.value('a')]).toEqual([1, 1, 0]);
+  });
+});
+
+describe('a call with once', () => {
+  test.each<Fate>(['no connection', 'no request', REMOVED, { status: 404 }])(
+    'fails over as soon as the first server has failed a health check with %j',
+    async (outage) => {
+      const { server, other, add, timed } = cluster();
+      server.outage = outage;
+      expect([await timed(add('a', 1, ONCE)), other.value('a')]).toEqual([[1, 2], 1]);
+    },
+  );
+
+  test.each<Fate>(['no connection', { status: 503, code: 'removed' }])(
+    'fails over if its request ends with %j, even if a proxy answers the health checks of the first server',
+    async (fate) => {
+      const { server, other, add, timed } = cluster();
+      server.fates = Array.from({ length: 100 }, () => fate);
+      expect([await timed(add('a', 1, ONCE)), other.value('a')]).toEqual([[1, 3], 1]);
+    },
+  );
+
+  test('waits 2 s for a first server that hangs, and further calls wait 250 ms until that server has answered', async () => {
+    const { server, add, timed } = cluster();
+    const like = async (once: string) => (await timed(add('a', 1, { once })))[1];
+    server.outage = 'silence';
+    expect([await like('ann'), await like('bob'), await like('cat')]).toEqual([2001, 251, 251]);
+    server.outage = undefined;
+    expect([await like('dan'), server.value('a')]).toEqual([2, 1]);
+    server.outage = 'no connection';
+    await like('eve');
+    server.outage = 'silence';
+    expect(await like('fay')).toBe(2001);
+  });
+
+  test('counts within a short timeout although the first server hangs, even if it has to wait for an earlier check', async () => {
+    const { clock, server, add, pass } = cluster({ timeoutMs: 300 });
+    server.outage = 'silence';
+    const first = add('a', 1, ONCE);
+    await pass(1);
+    expect(await clock.run(Promise.all([first, add('b', 1, ONCE)]))).toEqual([1, 1]);
+  });
+
+  test('does not fail over because of a health check that began before the call was made', async () => {
+    const { clock, server, other, add, pass } = cluster();
+    server.outage = 'silence';
+    void add('early', 1, ONCE);
+    await pass(1000);
+    server.outage = undefined;
+    await clock.run(add('late', 1, ONCE));
+    expect([other.value('early'), server.value('late'), other.value('late')]).toEqual([1, 1, 0]);
+  });
+
+  test('keeps ordinary calls at the first server when an outdated health check of that server times out', async () => {
+    const { clock, server, add, pass } = cluster();
+    server.outage = 'silence';
+    await clock.run(add('a', 1, ONCE));
+    server.outage = undefined;
+    await clock.run(add('a', 1, { once: 'bob' }));
+    await pass(20_000);
+    expect([await clock.run(add('b')), server.value('b')]).toEqual([1, 1]);
+  });
+
+  test('goes to a first server that is too slow for the wait, as soon as its health check has been answered', async () => {
+    const { clock, server, add, pass } = cluster();
+    server.delayMs = 3000;
+    await clock.run(add('a', 1, ONCE));
+    await pass(1000);
+    await clock.run(add('b', 1, ONCE));
+    expect([server.value('a'), server.value('b')]).toEqual([0, 1]);
+  });
+
+  test('goes to another server when the page is left, if the first server has failed', async () => {
+    const { clock, server, other, platform, add } = cluster({ isPage: true });
+    server.outage = 'no request';
+    await clock.run(add('b'));
+    void add('a', 1, ONCE);
+    await Promise.resolve();
+    platform.pageHide();
+    expect(other.asked.map(({ keys }) => keys)).toEqual([['b'], ['a']]);
+  });
+
+  test('is not held up by a long queue of calls with their own keys', async () => {
+    const { add, timed } = cluster();
+    for (let n = 0; n < 900; n++) void add('orders', 1, { idempotencyKey: `order-${n}` });
+    const [, durationMs] = await timed(Promise.all([add('a', 1, ONCE), add('b')]));
+    expect(durationMs).toBeLessThan(5);
+  });
+});
+
+describe("a call with the caller's own key", () => {
+  test.each(OUTAGES)(
+    'waits during an outage of the first server (%j), and holds up no other call',
+    async (outage) => {
+      const { clock, server, other, add, pass, timed } = cluster();
+      server.outage = outage;
+      const orders = Array.from({ length: 10 }, (_, n) => add('orders', 1, { idempotencyKey: `order-${n}` }));
+      await pass(60_000);
+      expect([await timed(add('b')), await clock.run(add('a', 1, ONCE))]).toEqual([[1, 1], 1]);
+      server.outage = undefined;
+      await clock.run(Promise.all(orders));
+      expect([server.value('orders'), other.value('orders')]).toEqual([10, 0]);
+    },
+  );
+
+  test('does not make ordinary calls wait for the Retry-After of the first server', async () => {
+    const { server, other, add, pass, timed } = cluster();
+    server.outage = { status: 503, retryAfterS: 300 };
+    void add('a', 1, OWN_KEY);
+    await pass(100);
+    other.fates.push('no connection');
+    expect((await timed(add('b')))[1]).toBeLessThan(100);
+  });
+
+  test('goes to no other server if the first one refuses the connection, or if the page is left', async () => {
+    const { clock, server, other, platform, add, pass } = cluster();
+    await clock.run(add('b'));
+    server.outage = 'no connection';
+    void add('a', 1, OWN_KEY);
+    await pass(1000);
+    platform.pageHide();
+    await pass(1000);
+    expect(other.asked).toEqual([]);
+  });
+
+  test('rejects with unavailable and the error of the first server when it times out, and the checks then end', async () => {
+    const { clock, server, sender, add, pass } = cluster({ timeoutMs: 1000 });
+    server.outage = 'no connection';
+    await clock.run(add('b'));
+    await expect(clock.run(sender.increment('a', 1, OWN_KEY))).rejects.toMatchObject({
+      code: 'unavailable',
+      cause: { message: 'http://server-1 does not answer' },
+    });
+    const { checks } = server;
+    await pass(60_000);
+    expect(server.checks).toBe(checks);
+  });
+
+  test.each(['before the client starts', 'while the client uses it'])(
+    'rejects with advice if the first server is removed %s',
+    async (when) => {
+      const { clock, server, other, sender, add } = cluster({ timeoutMs: 60_000 });
+      if (when === 'while the client uses it') await clock.run(add('b'));
+      server.health = REMOVED;
+      server.fates.push({ status: 503, code: 'removed' });
+      await expect(clock.run(sender.increment('a', 1, OWN_KEY))).rejects.toMatchObject({
+        code: 'removed',
+        message: expect.stringMatching(/http:\/\/server-1 .* put another server first/),
+      });
+      expect(other.asked).toEqual([]);
+    },
+  );
+
+  test('rejects if the first server refuses its health check, and a later call checks that server again', async () => {
+    const { clock, server, add } = cluster({ timeoutMs: 60_000 });
+    server.health = { status: 404 };
+    expect(await clock.run(add('a', 1, OWN_KEY))).toBe('http_404');
+    server.health = 'whole';
+    expect(await clock.run(add('a', 1, OWN_KEY))).toBe(1);
+  });
+
+  test('fails over on etcd if the first server refuses its health check before another server has answered', async () => {
+    const { clock, server, other, add } = begin({ servers: [{ scope: 'store' }, { scope: 'store' }] });
+    server.health = { status: 404 };
+    other.delayMs = 20;
+    expect(await clock.run(add('a', 1, OWN_KEY))).toBe(1);
+  });
+});
+
+test('a client that uses neither option stays with the server that answered first, and does not check the first server again', async () => {
+  const { clock, server, other, add, pass } = cluster();
+  server.outage = 'no connection';
+  await clock.run(add('a'));
+  server.outage = undefined;
+  await pass(60_000);
+  expect([await clock.run(add('a')), other.value('a'), server.checks]).toEqual([2, 2, 1]);
+});
