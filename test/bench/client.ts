@@ -3,12 +3,15 @@
  *
  * One process increments 100 counters, or 100 Redis keys, with different numbers of concurrent calls. ioredis uses
  * automatic pipelining. Both the server and Redis have synced an increment to disk when its promise resolves.
+ *
+ * `npm run bench -- client release` compares the client and the server with those of the last release instead.
  */
 import { Agent, request } from 'node:http';
 import { Redis } from 'ioredis';
 import { CounterClient } from '../../src/client/client.ts';
 import { nodeFetch } from '../../src/client/node.ts';
 import { parseJson } from '../../src/common/runtime/json.ts';
+import { lastClient, serverOf, type Version } from '../support/process/last-release.ts';
 import { atEnd, finish } from '../support/process/program.ts';
 import { startServer } from '../support/process/server-process.ts';
 import { type Figures, closedLoop, compare } from './measure.ts';
@@ -16,6 +19,7 @@ import { hasRedis, startRedis } from './redis.ts';
 
 const KEYS = Array.from({ length: 100 }, (_, n) => `key-${n}`);
 const AT_ONCE = [1, 10, 100, 10_000];
+const RELEASE_AT_ONCE = [1, 64, 1000];
 /** The highest concurrency for plain requests. Above it, they would need thousands of connections. */
 const MOST_BARE = 100;
 const ROUNDS = 10;
@@ -74,19 +78,50 @@ async function openRedis(): Promise<Contender> {
 const run = ({ pids, increment }: Contender, atOnce: number, durationMs: number): Promise<Figures> =>
   closedLoop({ atOnce, durationMs, pids, request: (n) => increment(KEYS[n % KEYS.length] ?? '') });
 
-async function main(): Promise<void> {
+/** Starts a server of a version, and returns contenders for the client of that version, without and with `once`. */
+async function openVersion(version: Version): Promise<readonly Contender[]> {
+  const server = await startServer(serverOf(version));
+  const url = `http://127.0.0.1:${server.port}`;
+  // The client only has to choose a server for a call with `once` if it has several endpoints.
+  const client = new (version === 'last' ? lastClient() : CounterClient)({ endpoints: [url, url] });
+  atEnd(() => client.close());
+  const pids = [server.pid];
+  let visitors = 0;
+  return [
+    { name: `${version}, plain`, pids, increment: (key) => client.increment(key) },
+    {
+      name: `${version}, once`,
+      pids,
+      increment: (key) => client.increment(key, 1, { once: `${visitors++}` }),
+    },
+  ];
+}
+
+async function compareAt(atOnce: number, contenders: readonly Contender[]): Promise<void> {
+  for (const contender of contenders) await run(contender, atOnce, WARM_UP_MS);
+  const measures = contenders.map((contender) => [
+    `${contender.name}, ${atOnce} at once`,
+    () => run(contender, atOnce, ROUND_MS),
+  ]);
+  await compare(ROUNDS, Object.fromEntries(measures));
+}
+
+async function compareWithLastRelease(): Promise<void> {
+  const versions = [await openVersion('current'), await openVersion('last')];
+  for (const kind of [0, 1]) {
+    const contenders = versions.flatMap((each) => each[kind] ?? []);
+    for (const atOnce of RELEASE_AT_ONCE) await compareAt(atOnce, contenders);
+  }
+}
+
+async function compareWithOthers(): Promise<void> {
   const contenders = [...(await openCounters()), ...(hasRedis ? [await openRedis()] : [])];
   for (const atOnce of AT_ONCE) {
     const compared = contenders.filter(
       ({ name }) => atOnce <= MOST_BARE || !/^(?:fetch|node:http)$/.test(name),
     );
-    for (const contender of compared) await run(contender, atOnce, WARM_UP_MS);
-    const measures = compared.map((contender) => [
-      `${contender.name}, ${atOnce} at once`,
-      () => run(contender, atOnce, ROUND_MS),
-    ]);
-    await compare(ROUNDS, Object.fromEntries(measures));
+    await compareAt(atOnce, compared);
   }
 }
 
-void finish(main());
+void finish(process.argv.includes('release') ? compareWithLastRelease() : compareWithOthers());
