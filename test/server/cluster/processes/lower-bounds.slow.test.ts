@@ -10,7 +10,7 @@ import {
   serverOf,
   type Version,
 } from '../../../support/process/last-release.ts';
-import { type ServerProcess, jsonOf, startServer } from '../../../support/process/server-process.ts';
+import { type ServerProcess, startServer } from '../../../support/process/server-process.ts';
 import { add, agree, countOf, freePort, together } from '../../../support/process/servers.ts';
 
 /** Starts three servers that list each other as peers, and resolves when they know each other. */
@@ -118,7 +118,7 @@ test("every route for increments names a waiting counter in its refusal, and the
   const { server, startPeer } = await withStoredBound('current', 'current');
   for (const send of increments.slice(0, 3)) {
     const refused = await send(server);
-    expect([refused.status, jsonOf(refused)]).toEqual([
+    expect([refused.status, JSON.parse(refused.body)]).toEqual([
       503,
       { error: { code: 'unavailable', message: expect.stringContaining('lower bound'), keys: ['default'] } },
     ]);
