@@ -180,10 +180,18 @@ export const areas = [
     ],
   },
   {
-    sources: ['sender', 'batch', 'endpoint', 'verdict'].map((name) => `src/client/${name}.ts`),
-    tests: ['sender', 'split', 'pool', 'sender.heavy', 'late-retries.heavy'].map(
-      (name) => `test/client/${name}.test.ts`,
+    sources: ['sender', 'dispatcher', 'queue', 'health-checks', 'batch', 'endpoint', 'verdict'].map(
+      (name) => `src/client/${name}.ts`,
     ),
+    tests: [
+      'sender',
+      'split',
+      'pool',
+      'first-server',
+      'waiting-counters',
+      'sender.heavy',
+      'late-retries.heavy',
+    ].map((name) => `test/client/${name}.test.ts`),
   },
   {
     sources: [

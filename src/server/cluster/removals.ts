@@ -109,8 +109,10 @@ export function withRemovalAdvice(line: string, [first, ...others]: readonly str
   if (first === undefined) return line;
   const request = `send ${JSON.stringify({ id: first })} to POST /remove-peer`;
   const rest = others.length === 0 ? '' : `. The same goes for ${others.join(', ')}`;
-  // An address in `--peers` at which no known server has answered is expected again at every start.
+  // An address in `--peers` at which no known server has answered is expected again soon after its removal.
   const hasAddress = [first, ...others].some((id) => normalAddress(id) !== undefined);
-  const flag = hasAddress ? '. If --peers lists one of these addresses, remove it there too' : '';
-  return `${line}. If ${first} is gone for good, remove it: ${request}${rest}${flag}`;
+  const flag = hasAddress
+    ? 'delete its address from --peers and restart, if that flag lists it. Otherwise, '
+    : '';
+  return `${line}. If ${first} is gone for good, remove it: ${flag}${request}${rest}`;
 }

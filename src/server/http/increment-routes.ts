@@ -13,7 +13,7 @@ import {
 } from './idempotency-key.ts';
 import { countedReply } from './negotiation.ts';
 import { GARBLED, isGarbled, type Parameter } from './query.ts';
-import { errorReply, jsonReply, type Reply, valueAfter } from './reply.ts';
+import { jsonReply, type Reply, valueAfter } from './reply.ts';
 import { type Context, type Exchange, type HeaderDocs, json, key, type RequestBody, route } from './route.ts';
 import { nameOf, objectOf, optional, type Shape, wholeNumber } from './shape.ts';
 import type { Grant } from './tokens.ts';
@@ -170,13 +170,6 @@ function countIncrements(
   return context.store.increment(permitted, idempotency);
 }
 
-/** Returns the reply for a refusal that names the counters which have to wait. Throws any other error again. */
-function waitingReply(error: unknown): Reply {
-  if (!(error instanceof ApiError) || error.details.keys === undefined) throw error;
-  const { code, message, details } = error;
-  return { ...errorReply(error), body: JSON.stringify({ error: { code, message, keys: details.keys } }) };
-}
-
 /** Returns the OpenAPI descriptions of the successful responses of a route that increments a single counter. */
 const responsesOf = (answer: typeof counted) => ({
   200: { ...answer, canBeText: true, headers: scope },
@@ -209,12 +202,8 @@ async function countOne(
   const token = badgeQuery(access, grant, search, name);
   const page =
     returnUrl(access, request, body.return_to) ?? (token === undefined ? undefined : badge + token);
-  try {
-    const result = await countIncrements(context, exchange, 'one', [one]);
-    return countedReply(request, valueAfter(result), jsonOf(result, one), page, scopeHeader(store));
-  } catch (error) {
-    return waitingReply(error);
-  }
+  const result = await countIncrements(context, exchange, 'one', [one]);
+  return countedReply(request, valueAfter(result), jsonOf(result, one), page, scopeHeader(store));
 }
 
 /** Returns the JSON member `counted` for an increment with `once`. Other increments always count, so they get `''`. */
@@ -312,13 +301,9 @@ export const incrementMany = route('POST /counters/incr', {
   },
   async handle(context, exchange) {
     const all = exchange.body.increments;
-    try {
-      const result = await countIncrements(context, exchange, 'many', all);
-      const results = all.map((each, index) => incrementJson(result, each, index));
-      return jsonReply(`{"results":[${results.join(',')}]}`, 200, scopeHeader(context.store));
-    } catch (error) {
-      return waitingReply(error);
-    }
+    const result = await countIncrements(context, exchange, 'many', all);
+    const results = all.map((each, index) => incrementJson(result, each, index));
+    return jsonReply(`{"results":[${results.join(',')}]}`, 200, scopeHeader(context.store));
   },
 });
 

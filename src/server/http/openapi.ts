@@ -276,7 +276,7 @@ const headers: Readonly<Record<string, Schema>> = {
   },
   'WWW-Authenticate': {
     description: 'The authentication scheme for sending the token.',
-    schema: { type: 'string', const: 'Bearer' },
+    schema: { type: 'string', pattern: '^Bearer ' },
   },
   'Accept-Encoding': {
     description: 'Shows that request bodies must not be compressed.',
@@ -307,6 +307,12 @@ const errorSchemas: Readonly<Record<string, Schema>> = {
           message: {
             type: 'string',
             description: 'A human-readable description of the error. Its wording can change.',
+          },
+          keys: {
+            type: 'array',
+            items: { type: 'string' },
+            description:
+              'Only if an increment gets `unavailable` because of some of its counters: the keys of those counters.',
           },
         },
       },

@@ -29,8 +29,8 @@ export function valueAfter({ values }: Counted, index = 0): number {
 
 export function errorReply(error: ApiError): Reply {
   const { status, headers } = errorStatusOf(error);
-  const { code, message } = error;
-  return jsonReply(JSON.stringify({ error: { code, message } }), status, headers);
+  const { code, message, details } = error;
+  return jsonReply(JSON.stringify({ error: { code, message, keys: details.keys } }), status, headers);
 }
 
 /**

@@ -37,7 +37,7 @@ describe('a server with a token', () => {
   test.each(guarded)('a server with a token refuses %s without the token with 401', async (_, ask) => {
     const answer = await ask(server, {});
     expect(errorOf(answer)).toBe('401 unauthorized');
-    expect(answer.headers['www-authenticate']).toBe('Bearer');
+    expect(answer.headers['www-authenticate']).toBe('Bearer realm="g-counter"');
     expect((await server.read('k', authorized)).value).toBe(0);
   });
 

@@ -7,7 +7,7 @@ test.each<[code: ErrorCode, details: ErrorDetails, headers: Record<string, strin
   ['starting', {}, { 'retry-after': '1' }],
   ['too_many_idempotency_keys', {}, { 'retry-after': '10' }],
   ['too_many_watchers', {}, { 'retry-after': '10' }],
-  ['unauthorized', {}, { 'www-authenticate': 'Bearer' }],
+  ['unauthorized', {}, { 'www-authenticate': 'Bearer realm="g-counter"' }],
   ['method_not_allowed', { allow: 'GET, HEAD' }, { allow: 'GET, HEAD' }],
   ['overflow', {}, {}],
 ])('the error %s with the details %j is sent with the headers %j', (code, details, headers) => {
