@@ -17,7 +17,7 @@ export interface Directory {
   readonly counters: Counters;
   /**
    * The source that the directory shares with its copies (see store/disk/plain-totals.ts). Undefined if the directory has
-   * only counted under random replica ids, or if an old release wrote it or its backup without a source.
+   * only counted under random replica ids, or if it was copied or backed up under a release before 2.0.0.
    */
   readonly source: string | undefined;
   /** Whether the server that used this directory has never had a peer. */

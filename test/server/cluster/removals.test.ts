@@ -8,6 +8,7 @@ import {
   mergeRemovals,
   redated,
   withRemoval,
+  withRemovalAdvice,
 } from '../../../src/server/cluster/removals.ts';
 
 const removal = fc.record({ version: fc.nat(5), removed: fc.boolean() });
@@ -98,4 +99,9 @@ test('redated resets timestamps that are more than an hour ahead to the present,
   ]);
   expect(redated(known, 8)).toEqual(new Map([...known, ['c', { version: 8, removed: false }]]));
   expect(redated(redated(known, 7), 7).get('b')).toEqual({ version: 7, removed: true });
+});
+
+test('the advice for an address names --peers before the removal, which would only last until the next look-up', () => {
+  expect(withRemovalAdvice('no answer', ['10.0.0.7:8080'])).toMatch(/from --peers .* POST \/remove-peer$/);
+  expect(withRemovalAdvice('no answer', ['node-2'])).not.toContain('--peers');
 });

@@ -7,7 +7,7 @@ import { eventually } from '../../support/eventually.ts';
 import { errorOf } from '../../support/http/api-error.ts';
 import { objectFrom, textFrom, totalsFrom } from '../../support/json.ts';
 import { hasLastRelease, lastReleaseSuffix, serverOf } from '../../support/process/last-release.ts';
-import { temporaryDirectory } from '../../support/process/program.ts';
+import { run, temporaryDirectory } from '../../support/process/program.ts';
 import { jsonOf, type ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { add, addressOf, agree, deaf, freePort, together } from '../../support/process/servers.ts';
 
@@ -164,3 +164,21 @@ describe.each(Object.entries(routes))('through %s', (_, merge) => {
     },
   );
 });
+
+test.skipIf(!hasLastRelease)(
+  `a server of the last release refuses the equal total of a backup without a source, which may be its own${lastReleaseSuffix}`,
+  async () => {
+    const dataDir = temporaryDirectory();
+    await run('sh', [
+      '-c',
+      'bin/g-counter-server restore "$0" < test/fixtures/stored/backup-1.1.25/counters.backup',
+      dataDir,
+    ]);
+    const state = await stateOf(await startServer({ dataDir }), 'votes');
+    // The last release accepts an equal total from a source that sorts before its own, and then counts it twice.
+    expect(textFrom(state['source']) > `node-1~${'z'.repeat(12)}`).toBe(true);
+    const original = await startServer(serverOf('last'));
+    await original.increment('votes', 2);
+    expect(errorOf(await original.post('/counter/merge/votes', state))).toBe('409 same_node_id');
+  },
+);

@@ -211,7 +211,11 @@ describe('repeated command-line flags', () => {
   });
 
   test('the server warns that only the last --max-nodes applies, and warns about a --count-views prefix with a star', () => {
-    const warnings = server.notes.filter(({ level }) => level === 'warning').map(({ message }) => message);
+    const atStart = server.notes.slice(
+      0,
+      server.notes.findIndex((note) => 'start_ms' in note),
+    );
+    const warnings = atStart.filter(({ level }) => level === 'warning').map(({ message }) => message);
     expect(warnings).toEqual([expect.stringContaining('--max-nodes'), expect.stringContaining('pages/*')]);
   });
 });

@@ -107,18 +107,12 @@ describe('merging the response of /counter/sync into the same server or another 
   );
 });
 
-test('two servers with the same node id get the sums through either route by following the refusals', async () => {
+test('a merge between two servers with the same node id hides no total', async () => {
   const [a, b] = await Promise.all([startServer(), startServer()]);
-  const counts = { less: [5, 3], more: [3, 5], equal: [4, 4] } as const;
-  for (const [key, [ofA, ofB]] of Object.entries(counts)) {
-    await Promise.all([a.increment(key, ofA), b.increment(key, ofB)]);
-    const state = async (from: ServerProcess) => (await from.get(`/counter/sync/${key}`)).body;
-    const intoA = async () => a.post(`/counter/merge/${key}`, await state(b));
-    const intoB = async () => b.post('/counters/merge', `{"counters":[${await state(a)}]}`);
-    expect((await intoA()).body).toMatch(/"value":8|"same_node_id".*first merge this server's/);
-    expect([(await intoB()).status, (await intoA()).status]).toEqual([200, 200]);
-    expect([key, (await a.read(key)).value, (await b.read(key)).value]).toEqual([key, 8, 8]);
-  }
+  await Promise.all([a.increment('k', 5), b.increment('k', 3)]);
+  const { status } = await a.post('/counter/merge/k', (await b.get('/counter/sync/k')).body);
+  // Each store on etcd has a replica id of its own, whereas both data directories are node-1.
+  expect([status, (await a.read('k')).value]).toEqual(isOnEtcd ? [200, 8] : [409, 5]);
 });
 
 test('a higher --max-nodes raises the size limit for the body of a merge', async () => {

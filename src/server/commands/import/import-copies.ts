@@ -18,7 +18,7 @@ export class CopyImportedError extends Error {
       `another copy of this directory has been imported as ${other}, so the increments that both have would count twice. ` +
         'If that import was a rehearsal, use a new prefix in --store. ' +
         "Otherwise, make a new copy of the imported directory, merge this directory's export into it, and import that copy. " +
-        'See "Copies of a directory" in docs/etcd.md. Nothing was imported',
+        'Read "Copies of a directory" in docs/etcd.md first, especially if one is a snapshot of a volume. Nothing was imported',
     );
   }
 }

@@ -32,6 +32,23 @@ export function plainOwnerOf(identity: Identity, directory: string | undefined):
   return { source: `${nodeId}~${shortHash(directory)}`, outgrown };
 }
 
+/**
+ * Returns who has counted the plain totals of a copy or a restored backup. `file` is the fingerprint of its log.
+ *
+ * A backup from a release without sources does not name its original, so the restored directory gets a source of its own.
+ * That source has a second `~`, because an original that runs 2.0.0 would otherwise add an equal total to its own.
+ */
+export function originalOwnerOf(
+  identity: Identity,
+  directory: string | undefined,
+  file: string,
+): PlainOwner | undefined {
+  const known = plainOwnerOf(identity, directory);
+  if (known !== undefined) return known;
+  const own = plainOwnerOf(identity, file);
+  return own && { ...own, source: own.source.replace('~', '~~') };
+}
+
 /** Whether `source` names a data directory of a server with this node id. */
 export const isSourceOf = (nodeId: string, source: string | undefined): source is string =>
   source?.startsWith(`${nodeId}~`) === true;
@@ -63,15 +80,17 @@ export function checkSources(
   throw new ApiError(
     'same_node_id',
     `two data directories have counted ${JSON.stringify(key)} as ${nodeId}, so one total would hide the other. ` +
-      'If one directory is a copy or a restored backup of the other, leave out "source". ' +
-      'Otherwise, give each server its own node id by following docs/backups.md#two-disks-with-the-same-node-id',
+      'If both go back to one directory, through a copy or a restored backup, leave out "source". ' +
+      'Otherwise, give each server its own node id, after you have added up the counts as in docs/backups.md#two-disks-with-the-same-node-id',
   );
 }
 
 /**
- * Whether a merge outgrows a counter of a directory that has its source from another directory, as a copy does. The
- * larger total may be a stranger's, so the copy must not pass it off as its original's. A directory that has counted under
- * the plain node id itself needs no such check, because `outgrow` records every total that replaces its own.
+ * Whether a merge outgrows a counter in a copy, or in another directory that has taken over a source.
+ *
+ * Suppose that a copy has never counted `likes`, and merges a stranger's `{"node-1": 3}`. Unless the counter is marked as
+ * outgrown, the copy takes that total for its original's, and refuses the stranger's next merge. A directory that has
+ * counted under the plain node id itself needs no such check, because `outgrow` marks its counters.
  */
 export const outgrowsCopy = (
   { nodeId, plainOwner }: Identity,

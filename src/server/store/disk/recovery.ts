@@ -15,7 +15,7 @@ import { nodesOf } from '../../../common/crdt/counter-state.ts';
 import { type Identity, firstIdentity, noteOutgrown, replicaIdOf } from '../../../common/crdt/replica-id.ts';
 import type { Files } from '../../../common/runtime/files.ts';
 import { emptyLog, type Log } from './write-ahead-log.ts';
-import { plainOwnerOf } from './plain-totals.ts';
+import { originalOwnerOf } from './plain-totals.ts';
 import type { LogRecord, StoredIdentity } from './record.ts';
 import { replayLog, replaySnapshot } from './replay.ts';
 import { segmentName } from './segment.ts';
@@ -124,9 +124,7 @@ export async function recover(files: Files, options: RecoveryOptions): Promise<R
     identity = {
       ...firstIdentity(identity.nodeId, newSuffix()),
       original: carriedOverAs(identity),
-      // A backup from a release without sources does not name its original. Its totals still must not be hidden, so the
-      // restored directory gets a source of its own.
-      plainOwner: plainOwnerOf(identity, newest.head.directory) ?? plainOwnerOf(identity, foundIn),
+      plainOwner: originalOwnerOf(identity, newest.head.directory, foundIn),
     };
     warn(
       `the data directory is a copy or was restored from one: continuing as ${replicaIdOf(identity.nodeId, identity.suffix)}`,

@@ -74,10 +74,30 @@ test.each([
   },
 );
 
+test('a total that is still being written is protected too', async () => {
+  const [a, b] = [await storeWith({}), await storeWith({ k: 3 })];
+  const { nodes, source } = await stateOf(b);
+  const results = Promise.all([a.add('k', 5), orRefusal(a.store.merge('k', nodes, source))]);
+  expect(await a.run(results)).toEqual([5, 'same_node_id']);
+});
+
+test('a counter without a total under the node id has no source', async () => {
+  const a = await storeWith({ other: 1 });
+  await a.run(a.merge('k', { third: 3 }));
+  expect((await stateOf(a)).source).toBeUndefined();
+});
+
+test('a copy that has to take a new replica id in a merge keeps its source, and does not take over the one in that merge', async () => {
+  const [copy, b] = [await restoredFrom(await storeWith({ k: 5 })), await storeWith({ k: 3 })];
+  const nodes = new Map([[copy.replicaId, 1]]);
+  await mergeInto(copy, { ...(await stateOf(b)), key: 'other', nodes });
+  expect(await show(b, copy)).toBe('same_node_id');
+});
+
 test('the refusal names the counter and the node id, the case in which to leave out the source, and the steps for two disks', async () => {
   const [a, b] = [await storeWith({ k: 5 }), await storeWith({ k: 3 })];
   expect(await refusalOf(a, await stateOf(b))).toMatch(
-    /"k" as node-1.* copy or a restored backup .* leave out "source".* own node id .*backups\.md#two-disks/,
+    /"k" as node-1.* copy or a restored backup, leave out "source".* own node id .*backups\.md#two-disks/,
   );
 });
 
@@ -145,6 +165,9 @@ test('a total that has been moved aside does not count again when it returns und
   const { source = '' } = await stateOf(a);
   expect(await a.run(a.merge('k', { 'node-1': 5 }))).toBe(8);
   expect(await a.run(a.merge('k', { [source]: 3 }))).toBe(8);
+  // Whatever its size, that total must not replace the other server's total under the plain name.
+  await a.run(a.merge('k', { [source]: 6 }));
+  expect(a.nodes('k')['node-1']).toBe(5);
 });
 
 test('a restored store gets its own later total back from a store that holds it under the name of its source', async () => {
