@@ -755,5 +755,6 @@ test.each(['--help', '-h'])('%s prints the help of the script, without running a
   });
   expect([status, stderr]).toEqual([0, '']);
   expect(stdout).toMatch(/^Usage: maelstrom\.sh [^]*MAELSTROM [^]*ENGINE /);
+  for (const command of ['test', 'explain', 'serve']) expect(stdout).toContain(`  maelstrom.sh ${command} `);
   expect(stdout).not.toMatch(/.{81}/);
 });

@@ -65,9 +65,11 @@ that every node returns the sum at the end. With --check strict, every read must
 also include all adds that were acknowledged before it, even after a node is
 killed or a reply from the store is lost.
 
-Exit status: 0 if every program passes, 1 after a wrong answer, 2 after a bad
-command line, 3 if a program crashes, hangs or violates the protocol, and 255
-if a program could not be judged.`;
+Exit status: 0 if every program solves a stage of each challenge that is judged,
+even if it fails a higher stage. To demand one stage, use --challenge.
+Otherwise, the status is 1 after a wrong answer, 3 if a program crashes, hangs
+or violates the protocol, and 255 if a program could not be judged. A bad
+command line gives status 2.`;
 
 /** Explains one program or several, and resolves with the exit status. */
 export async function explainCommand(args: string[], stop: AbortSignal): Promise<number> {
