@@ -106,8 +106,12 @@ export const hasResult = (seen: Observation, unknown: Reaction): boolean =>
   knownReactions(seen, unknown).some(({ request }) => request === seen.probe.request);
 
 /**
- * Whether the program knows every probe of a challenge, not counting the `claimed` request types. A challenge with a
- * single type of request gives too little evidence.
+ * Whether the program seems to know a challenge: in each of the challenge's probes, it treats some request differently
+ * from a request of an unknown type.
+ *
+ * `claimed` lists the request types for which the program has returned results in another challenge. Those types prove
+ * nothing here: a counter answers `read`, but that does not make it a broadcast. The result is false for a challenge with
+ * only one probe, such as echo, because a single unusual reaction is too little evidence.
  */
 export const knowsChallenge = (
   observations: readonly Observation[],

@@ -103,7 +103,10 @@ export class Prober {
     return this.#shared.get(probe) ?? this.reactionsAlone(probe);
   }
 
-  /** Resolves with the reactions of a node that gets only this probe, up to the first request without a reply. */
+  /**
+   * Starts a fresh node, and sends it only the requests of this probe, one at a time. Resolves with the node's reaction
+   * to each request. If a request gets no reply, its reaction is the last one in the list.
+   */
   reactionsAlone(probe: Probe): Promise<readonly Reaction[]> {
     return this.#queue.run(() => reactionsTo(requestsOf(probe), this.#hosts, 'in turn'));
   }
