@@ -3,27 +3,46 @@ import { isReply, messagesOf, type SentMessage } from '../facts/messages.ts';
 import { isBetweenNodes } from '../hosts/addresses.ts';
 import type { Trace } from '../run/trace.ts';
 import { shown } from '../run/words.ts';
-import { because, type Finding } from './causes.ts';
+import { because, type Cause, type Finding } from './causes.ts';
 
 /** How many of the latest messages are examined. This is enough to include every type of message in the loop. */
 const SAMPLE_SIZE = 100;
 
+/** Whether a cause is one of those that `whyEndless` finds. */
+export const isEndlessCause = ({ id }: Cause): boolean => id === 'answers-answers' || id === 'never-stops';
+
+/** Whether a message answers another one. The answer to a message without a `msg_id` only shows that in its type. */
+const isAnswer = (message: SentMessage): boolean =>
+  isReply(message) || String(message.body['type']).endsWith('_ok');
+
+/**
+ * Whether an answer that belongs to no request can keep an exchange going. One acknowledgement for each message is
+ * harmless, unless that message is itself an answer. `sent` are all messages between nodes.
+ */
+function isNeedless(answer: SentMessage, sent: readonly SentMessage[]): boolean {
+  const { src, dest } = answer;
+  const { type } = answer.body;
+  const acknowledged = sent
+    .filter((each) => each.src === dest && each.dest === src && each.receivedMs !== undefined)
+    .filter(({ body }) => `${String(body['type'])}_ok` === type);
+  // The type does not show what the message answers, so only `in_reply_to` can show that it is misplaced.
+  if (acknowledged.length === 0) return isReply(answer);
+  const answers = sent.filter((each) => each.src === src && each.dest === dest && each.body['type'] === type);
+  return answers.length > acknowledged.length || acknowledged.some(isAnswer);
+}
+
 /**
  * Returns the cause of an endless exchange of messages, or an empty array if the run had none. The cause is
- * `answers-answers` if a node replied to something that was not a request, and `never-stops` otherwise.
+ * `answers-answers` if a node replied to an answer, or replied needlessly, and `never-stops` otherwise.
  */
 export function whyEndless({ events, isEndless }: Trace): Finding[] {
   if (!isEndless) return [];
   const { all, replies } = messagesOf(events);
   const sent = all.filter(isBetweenNodes);
-  const acknowledgesNonRequest = ({ src, dest, body: { type } }: SentMessage): boolean =>
-    sent
-      .filter((other) => other.src === dest && other.dest === src)
-      .some(({ body }) => `${String(body['type'])}_ok` === type && body['msg_id'] === undefined);
   // Only messages that arrived are sampled. Most dropped messages are retries from timers, and not part of the loop.
   const latest = sent.filter(({ receivedMs }) => receivedMs !== undefined).slice(-SAMPLE_SIZE);
-  const needless = latest.find((each) => (isReply(each) ? !replies.has(each) : acknowledgesNonRequest(each)));
-  const example = needless ?? latest.findLast((each) => !isReply(each)) ?? latest.at(-1);
+  const needless = latest.find((each) => isAnswer(each) && !replies.has(each) && isNeedless(each, sent));
+  const example = needless ?? latest.findLast((each) => !isAnswer(each)) ?? latest.at(-1);
   if (example === undefined) return [];
   const { src, dest, body, exact } = example;
   return needless === undefined

@@ -16,9 +16,11 @@ import {
   contentOf,
   isPeerMessage,
   isWithin,
+  type MessageEvent,
   peerMessagesFrom,
   peerMessagesTo,
 } from '../facts/peer-messages.ts';
+import { whyAllLost } from './undelivered.ts';
 
 /** A value that a read should have returned, and everything needed to trace it through the run. */
 export interface MissingValue {
@@ -212,6 +214,27 @@ export function whyRefusalIgnored(trace: Pick<Trace, 'events'>, operation: Opera
 }
 
 /**
+ * Finds a node that resent the value to the reading node, but stopped before any of those messages arrived. `sent` are
+ * its messages to other nodes from the add until the read.
+ */
+function whyGivenUp(
+  { add, read, events, name, includes }: MissingValue,
+  sent: readonly MessageEvent[],
+): Finding | undefined {
+  // Before the nodes have had time to settle, the next retry may simply not be due yet.
+  if (!read.final) return undefined;
+  // Retries need not be equal, because they can carry a sequence number or the latest totals of other nodes.
+  const tries = sent.filter(
+    (event) => event.delivery.message.dest === read.node && includes(contentOf(event)),
+  );
+  // A node that sends its total once for each add repeats the earlier adds, although it never retries.
+  const adds = events
+    .slice(add.invoked.index)
+    .filter((event) => event.kind === 'begun' && event.node === add.node && event.f === add.f);
+  return tries.length > adds.length ? whyAllLost(tries, read.node, name) : undefined;
+}
+
+/**
  * Handles the case that the value was not stored in time for the read. `late` is the call that stored it too late, or
  * undefined if it was never stored.
  */
@@ -276,6 +299,8 @@ function notWritten(missing: MissingValue, late: StoreCall | undefined): Finding
   );
   // The reading node has received the value after all, so the lost message is not the cause.
   if (wasResent) return undefined;
+  const givenUp = whyGivenUp(missing, sent);
+  if (givenUp !== undefined) return givenUp;
   if (lost !== undefined)
     return because(
       'told-once',

@@ -27,6 +27,7 @@ import { isBurst, isLong, type Plan } from '../run/plan.ts';
 import type { Trace } from '../run/trace.ts';
 import { counted, listed, shownInFull } from '../run/words.ts';
 import { exitParagraphs, exitsBeside, haveSameExit, whereItExited } from './explain-exits.ts';
+import { droppedRetryLines, setAsideInShort, setAsideLines } from './explain-set-aside.ts';
 import { skippedInShort, skippedLines } from './explain-skipped.ts';
 import { causeLines, lossLines, tableLines } from './run-output.ts';
 import { reach } from './started-as.ts';
@@ -104,6 +105,7 @@ export function render(explained: NamedResult, isOnePlan: boolean, previous?: Na
     failureLines(explained, previous),
     [...wrap(headingOf(explained), ''), ...(measured === undefined ? [] : measuredLines(measured, verdict))],
     ...(isOnePlan ? warnings.map((run) => [`${labelOf(run)}:`, ...runLines(explained, run)]) : []),
+    isOnePlan ? droppedRetryLines(explained) : setAsideLines(explained),
     isOnePlan || warnings.length === 0
       ? []
       : ['Warnings, each with the command that shows its run:', ...warnings.flatMap(brief)],
@@ -278,6 +280,7 @@ const missIn = ({ measured, verdict }: Explained): string | undefined =>
 export const inShort = (explained: NamedResult): string =>
   [
     verdictInShort(explained),
+    ...setAsideInShort(explained),
     ...otherExitInShort(explained, failureOf(explained)).map((exit) => `warning: ${exit}`),
     ...skippedInShort(explained),
   ].join('; ');
@@ -318,6 +321,7 @@ export const asJson = (explained: NamedResult) => ({
     count,
   })),
   plans: explained.passed.map(({ text }) => text),
+  setAside: explained.setAside.map(({ trace }) => trace.plan.text),
   undecided: explained.inconclusive.map(({ plan }) => plan.text),
   overLimit: explained.overLimit,
   measured: explained.measured && {
@@ -360,7 +364,7 @@ export function asJUnit(all: readonly NamedResult[]): string {
   };
   const stderrOf = (explained: NamedResult): string => {
     const exits = exitsBeside(explained, [explained.solved ? undefined : failureOf(explained)]);
-    const lines = [...exitParagraphs(exits), skippedLines(explained)].flat();
+    const lines = [setAsideLines(explained), ...exitParagraphs(exits), skippedLines(explained)].flat();
     return lines.length === 0 ? '' : `<system-err>${escapeXml(lines.join('\n'))}</system-err>`;
   };
   const cases = all.map(

@@ -37,6 +37,8 @@ const PRIORITY = { rerun: 1, long: -1 };
  */
 export type Attempt = { readonly trace: PlanTrace } & (
   | { readonly kind: 'failed'; readonly counterexample: Counterexample }
+  /** The run had a wrong final read that does not count against the program. See policy.ts. */
+  | { readonly kind: 'set aside'; readonly counterexample: Counterexample }
   | {
       readonly kind: 'passed' | 'inconclusive';
       /** The time to settle after which the answers were correct. */
@@ -55,6 +57,9 @@ export type Attempt = { readonly trace: PlanTrace } & (
     }
 );
 
+/** The result of a single run, before policy.ts has judged it. */
+type Run = Exclude<Attempt, { readonly kind: 'set aside' }>;
+
 export async function attempt(testCase: TestCase, context: Context): Promise<Attempt> {
   const { check, shrinksFor, wasEndless = false, settleMs = SETTLE_MS } = context;
   const isLongPlan = isLong(testCase.plan);
@@ -64,7 +69,7 @@ export async function attempt(testCase: TestCase, context: Context): Promise<Att
   context.onSuspected?.(first);
   const wasCutShort = hasShortTimeout(testCase.plan, context) && first.operation?.failure?.kind === 'timeout';
   const reruns: policy.Rerun[] = [];
-  let run: Attempt = firstRun;
+  let run: Run = firstRun;
   for (;;) {
     const latest: Counterexample | undefined = run.kind === 'failed' ? run.counterexample : undefined;
     const { level }: Counterexample = latest ?? first;
@@ -79,6 +84,8 @@ export async function attempt(testCase: TestCase, context: Context): Promise<Att
     });
     const step = policy.nextStep(facts);
     if (step === 'fail') return { kind: 'failed', trace, counterexample: clearerOf(first, latest ?? first) };
+    if (step === 'set aside')
+      return { kind: 'set aside', trace, counterexample: { ...(latest ?? first), isSetAside: true } };
     if (step === 'pass' || step === 'no verdict') {
       const kind = step === 'pass' ? 'passed' : 'inconclusive';
       const isUnexplained = kind === 'inconclusive' && latest === undefined && !policy.isTimeout(first);
@@ -104,7 +111,7 @@ export async function attempt(testCase: TestCase, context: Context): Promise<Att
     // A long run that is alone holds up the small plans for 20 s. After a slow answer, that is not needed, because the
     // result is at worst inconclusive, and the search repeats inconclusive plans alone at its end.
     const wouldStall: boolean = isLongPlan && facts.problem === 'slow answer';
-    const again = (own: Context): Promise<Attempt> =>
+    const again = (own: Context): Promise<Run> =>
       isLongPlan
         ? longRun(testCase, own)
         : inRealTime(testCase, own, first, settleTimeFor(first, reruns, settleMs));
@@ -117,10 +124,10 @@ export async function attempt(testCase: TestCase, context: Context): Promise<Att
 const hasShortTimeout = (plan: Plan, { answersSlowly }: Context): boolean =>
   !isLong(plan) && isFaultFree(plan) && !answersSlowly;
 
-type StartRun = (context: Context) => Promise<Attempt>;
+type StartRun = (context: Context) => Promise<Run>;
 
 /** Starts a run that shares the machine with others. The scheduler may interrupt it and start it again. */
-function shared(context: Context, start: StartRun): Promise<Attempt> {
+function shared(context: Context, start: StartRun): Promise<Run> {
   const { scheduler, stop } = context;
   if (scheduler === undefined) return start(context);
   return scheduler.shared((preempted) =>
@@ -128,7 +135,7 @@ function shared(context: Context, start: StartRun): Promise<Attempt> {
   );
 }
 
-function alone(context: Context, start: StartRun): Promise<Attempt> {
+function alone(context: Context, start: StartRun): Promise<Run> {
   return context.scheduler?.alone(() => start(context)) ?? start(context);
 }
 
@@ -159,7 +166,7 @@ function clearerOf(first: Counterexample, last: Counterexample): Counterexample 
   return isLockstep && !neededTime && summaryOf(first) === summaryOf(last) ? first : last;
 }
 
-async function longRun({ plan, level }: TestCase, context: Context): Promise<Attempt> {
+async function longRun({ plan, level }: TestCase, context: Context): Promise<Run> {
   const { challenge, settleMs = SETTLE_MS } = context;
   const trace = await runPlan(plan, {
     ...context,
@@ -187,7 +194,7 @@ const TRIES_FOR_LOST_UPDATE = 5;
  * Runs a small plan with a store that is as stale as possible. A stale store can hide a lost update, because nodes still
  * read the total that was overwritten. So if a node overwrote another's total, the plan also runs with a fresh store.
  */
-async function firstSmallRun(testCase: TestCase, context: Context): Promise<Attempt> {
+async function firstSmallRun(testCase: TestCase, context: Context): Promise<Run> {
   const stale = await inLockstep(testCase, context, 'stalest');
   const { trace } = stale;
   if (trace.hasLasted || !hasLoweredOthersTotal(trace)) return stale;
@@ -208,10 +215,10 @@ async function withFullSettle(
   context: Context,
   first: Counterexample,
   latest: Counterexample,
-): Promise<Attempt> {
+): Promise<Run> {
   const others = new AbortController();
   const stop = AbortSignal.any([others.signal, context.stop ?? []].flat());
-  const settleFor = (ms: number): Promise<Attempt> =>
+  const settleFor = (ms: number): Promise<Run> =>
     shared({ ...context, stop, onWait: () => {} }, (own) => inRealTime(testCase, own, first, ms));
   const triedMs = settleTimeFor(first, [], context.settleMs ?? SETTLE_MS);
   context.onWait?.(true);
@@ -242,7 +249,7 @@ export async function inLockstep(
   context: Context,
   storeModel: StoreModel,
   settles = hasFinalReads(level, context),
-): Promise<Attempt> {
+): Promise<Run> {
   const { challenge, settleMs = SETTLE_MS } = context;
   const isShrinking = context.shrinksFor === 'example';
   const trace = await playStepped(plan, {
@@ -269,8 +276,9 @@ async function inRealTime(
   context: Context,
   first: Counterexample,
   settleMs: number,
-): Promise<Attempt> {
+): Promise<Run> {
   const { storeModel, isRealTime } = first.trace;
+  const wrongRead = first.kind === 'violation' && first.operation.final ? first.operation : undefined;
   const { challenge, stop, onWait, onExit, catchesUp } = context;
   const isAsleep =
     policy.isTimeout(first) && !isRealTime && !policy.hasSetTimers(first.trace) && isFaultFree(plan);
@@ -285,12 +293,15 @@ async function inRealTime(
     settleMs: hasFinalReads(level, context) ? settleMs : undefined,
     storeModel,
     catchesUp,
+    // If the nodes gossip whenever a client asks, the final reads of other nodes would spread the missing value. In
+    // Maelstrom, all final reads begin together, so no node can rely on that.
+    firstToRead: wrongRead?.node,
     timeoutMs: isAsleep ? TIMERLESS_TIMEOUT_MS : undefined,
   });
   return checked(trace, level, context, settleMs);
 }
 
-function checked(trace: PlanTrace, level: Level, { challenge }: Context, settleMs: number): Attempt {
+function checked(trace: PlanTrace, level: Level, { challenge }: Context, settleMs: number): Run {
   const found = counterexampleIn(trace, challenge, level);
   if (found !== undefined)
     return { kind: 'failed', trace, counterexample: atLevel(found, levelOfProblem(found, level)) };

@@ -16,6 +16,8 @@ export type Counterexample = {
   readonly trace: PlanTrace;
   /** A sentence for the user that describes the problem. The end of the node's stderr may follow on further lines. */
   readonly problem: string;
+  /** Whether policy.ts has set the run aside, because the problem may only be due to a retry that the run dropped. */
+  readonly isSetAside?: boolean;
 } &
   // The challenge's checker rejected an answer.
   (

@@ -18,7 +18,6 @@ import type { Operation } from '../run/trace.ts';
 import { inLockstep } from './attempt.ts';
 import type { Context } from './context.ts';
 import { type Counterexample, involvedIn } from './counterexample.ts';
-import { mayLackDroppedRetry } from './policy.ts';
 
 /**
  * A counterexample with its cause. `cause` is undefined if the trace proves none of the known causes, and `cited` lists
@@ -149,15 +148,16 @@ function candidatesFor(found: Counterexample, { wasForwardedForever = false }: C
  * was found without regard to that.
  */
 function isDueToDropping(found: Counterexample, apparent: Finding | undefined): boolean {
-  const { isEndless, plan } = found.trace;
-  if (!isEndless) return false;
   // Each request allows a few more messages, so a retry can get through just after the wrong read. The value then seems
   // to be merely late, which no other cause describes.
-  if (apparent === undefined) return mayLackDroppedRetry(found);
-  // Without a fault in the plan, only the dropping can have lost the message that carried the value.
-  if (apparent.id === 'told-once') return isFaultFree(plan);
-  // A node that was sending endlessly only stopped because the run dropped the messages that prompted it.
-  return apparent.id === 'gives-up';
+  if (apparent === undefined) return found.isSetAside === true;
+  const { dropped } = found.trace;
+  const { id, cited = [] } = apparent;
+  // The only message that carried the value was not lost through a fault of the plan.
+  if (id === 'told-once') return cited.some((message) => dropped.includes(message));
+  // The node may only seem to give up, because the run dropped its later retries, or the messages that prompted them.
+  const retriedTypes = new Set(cited.map(({ body }) => body['type']));
+  return id === 'gives-up' && dropped.some(({ body }) => retriedTypes.has(body['type']));
 }
 
 /** Returns what to try for this kind of problem. It is printed when the run proves no cause. */

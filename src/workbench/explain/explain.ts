@@ -20,7 +20,6 @@ import type { PlannedExit } from '../run/planned-run.ts';
 import { courseOptions } from '../run/workload.ts';
 import { type Context, decides } from './context.ts';
 import { counterexampleIn } from './counterexample.ts';
-import { mayLackDroppedRetry } from './policy.ts';
 import { recognise, type Recognition, type SkippedChallenge } from './recognise.ts';
 import { distinct, findCounterexamples, type Findings, NOTHING, searchPlan } from './search.ts';
 import { simulate } from './simulation.ts';
@@ -60,7 +59,7 @@ export interface Explained extends Findings {
   readonly challenge: Challenge;
   /**
    * The highest stage that the program passes. In `counterexamples`, the warnings for this stage come after the failure
-   * of the next stage.
+   * of the next stage. `leftOut` and `setAside` qualify the pass, so they refer to this stage.
    */
   readonly solved?: Challenge | undefined;
   readonly verdict: Judgement;
@@ -137,7 +136,8 @@ async function byStages(
       const counterexamples = distinct(
         [lowest?.counterexamples.slice(0, 1) ?? [], explained.counterexamples].flat(),
       );
-      return [{ ...(lowest ?? explained), counterexamples, leftOut: explained.leftOut, solved: challenge }];
+      const { leftOut, setAside } = explained;
+      return [{ ...(lowest ?? explained), counterexamples, leftOut, setAside, solved: challenge }];
     }
     lowest = explained;
   }
@@ -153,8 +153,8 @@ function failedAlike(above: Explained, challenge: Challenge): Explained | undefi
   const isShared = (plan: Plan): boolean => isFaultFree(plan) || challenge.course.hasPartitions === true;
   if (found?.level !== 'required' || challenge.nodes !== above.challenge.nodes || !isShared(found.trace.plan))
     return undefined;
-  // Another plan has confirmed such a failure, and that plan may have faults that this stage does not have.
-  if (mayLackDroppedRetry(found)) return undefined;
+  // Such a run is only the example. The program failed another plan, which may have faults that this stage lacks.
+  if (found.isSetAside) return undefined;
   const alike = counterexampleIn(found.trace, challenge, 'required');
   if (alike?.problem !== found.problem) return undefined;
   const passed = above.passed.filter(isShared);
@@ -163,6 +163,7 @@ function failedAlike(above: Explained, challenge: Challenge): Explained | undefi
     challenge,
     counterexamples: [{ ...found, challenge }],
     passed,
+    setAside: above.setAside.filter(({ trace }) => isShared(trace.plan)),
     inconclusive: [],
     generated: 0,
   };

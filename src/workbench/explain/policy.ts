@@ -1,9 +1,13 @@
 /**
- * Decides whether a plan passes, fails, has to run again, or gives no verdict.
+ * Decides whether a plan passes, fails, has to run again, gives no verdict, or is set aside.
  *
  * One failed run does not always prove that the program is incorrect. In lockstep, a node's timers keep running in real
  * time while other nodes take their turns. In real time, `explain`'s other runs compete with the program for the CPU.
  * So unless the messages themselves prove the mistake, a failure has to be reproduced.
+ *
+ * A small run drops the messages of nodes that never stop sending, so that it can end. If it has also dropped a retry, a
+ * wrong final read may be the run's own doing, and repeating the run would drop the retry again. Such a run is _set
+ * aside_: it has not passed, but it is no evidence against the program either.
  *
  * The decision has two parts. `factsOf` classifies the problem of a run, for example as proven or as a timeout, and
  * most of this file serves that purpose. `nextStep` then chooses what to do, and attempt.ts performs the runs that it
@@ -32,7 +36,7 @@ import type { Counterexample } from './counterexample.ts';
  */
 export type Rerun = 'real time' | 'full settle' | 'confirm';
 
-export type Step = 'pass' | 'fail' | 'no verdict' | Rerun;
+export type Step = 'pass' | 'fail' | 'no verdict' | 'set aside' | Rerun;
 
 /** The facts about the latest run of a plan. */
 export interface RunFacts {
@@ -53,6 +57,8 @@ export interface RunFacts {
   readonly wasDeterministic: boolean;
   /** Whether one of the program's timeouts may have fired too early in the first run, because the machine was busy. */
   readonly mayHaveTimedOut: boolean;
+  /** Whether the problem is a wrong final read that a retry might have fixed, if the run had not dropped that retry. */
+  readonly mayLackRetry: boolean;
   /** Whether the problem would fail the program, as opposed to producing a warning. */
   readonly isDecisive: boolean;
   /** Whether the plan has used up its runs. */
@@ -64,19 +70,21 @@ export function nextStep({
   problem,
   wasDeterministic,
   mayHaveTimedOut,
+  mayLackRetry,
   isDecisive,
   isLastRun,
 }: RunFacts): Step {
+  const failure = mayLackRetry ? 'set aside' : 'fail';
   switch (problem) {
     case 'none':
       // A program with a race between threads can fail once and then pass, so a problem that disappears for no known
       // reason gives no verdict. A longer time to settle is a known reason.
       return wasDeterministic && (run === 'real time' || run === 'confirm') ? 'no verdict' : 'pass';
     case 'proven':
-      return 'fail';
+      return failure;
     case 'timeout':
       // A correct program that starts or answers slowly can time out while other runs use the CPU.
-      return run === 'confirm' ? 'fail' : 'confirm';
+      return run === 'confirm' ? failure : 'confirm';
     case 'unsettled':
       // A node that gossips every 2 s usually passes once the timer that lockstep saw has fired, which saves 8 s.
       return run === 'first in lockstep' ? 'real time' : 'full settle';
@@ -90,8 +98,8 @@ export function nextStep({
       if (run === 'first in lockstep') return 'real time';
       // A node that crashes when its own short timeout fires gets one run with the machine to itself. After the full
       // time to settle, that would cost a gossiping node another 10 s.
-      if (run === 'confirm' || run === 'full settle') return 'fail';
-      return mayHaveTimedOut ? 'confirm' : 'fail';
+      if (run === 'confirm' || run === 'full settle') return failure;
+      return mayHaveTimedOut ? 'confirm' : failure;
   }
 }
 
@@ -123,7 +131,7 @@ export const hasSetTimers = ({ hasTimers, shortestTimerMs, timeoutFiredEarly }: 
   hasTimers || shortestTimerMs < Infinity || timeoutFiredEarly;
 
 export function factsOf(history: History): RunFacts {
-  const { first, reruns, isDecisive, wasEndless } = history;
+  const { first, latest, reruns, isDecisive, wasEndless } = history;
   const { plan, isRealTime, isEndless, timeoutFiredEarly } = first.trace;
   // Without /proc, or with a program that is never idle, small plans run in real time too.
   const isLockstep = !isRealTime && !isLong(plan);
@@ -133,6 +141,7 @@ export function factsOf(history: History): RunFacts {
     // If nodes forward values forever, the network drops messages, and drops different ones in real time.
     wasDeterministic: isLockstep && !hasSetTimers(first.trace) && !isEndless && !wasEndless,
     mayHaveTimedOut: timeoutFiredEarly,
+    mayLackRetry: latest !== undefined && mayLackDroppedRetry(latest),
     isDecisive,
     isLastRun: 1 + reruns.length >= (isLong(plan) ? MAX_LONG_RUNS : MAX_SMALL_RUNS),
   };
@@ -198,10 +207,13 @@ export function maySettle(found: Counterexample): boolean {
 
 /**
  * Whether a wrong final answer may be the run's own doing. Nodes that answer each other's answers forever can still
- * deliver every value, but not if the run drops their retries. A flood fails a program whatever its answers are.
+ * deliver every value, but not if the run drops their retries. A flood fails a program whatever its answers are, and a
+ * long run drops nothing once its load has begun.
  */
-export const mayLackDroppedRetry = (found: Counterexample): boolean =>
-  maySettle(found) && found.trace.hasDroppedRetry && !found.trace.isFlooded;
+function mayLackDroppedRetry(found: Counterexample): boolean {
+  const { hasDroppedRetry, isFlooded, plan } = found.trace;
+  return maySettle(found) && hasDroppedRetry && !isFlooded && !isLong(plan);
+}
 
 /** Whether no timer can be the reason for the problem, either by firing too early or by not having fired yet. */
 export function isCertain(found: Counterexample): boolean {

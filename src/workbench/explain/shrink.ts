@@ -14,7 +14,6 @@ import { type Groups, groupsIn, isLong, planFrom, requestsIn, SLOT_MS, textOf } 
 import { type Attempt, attempt } from './attempt.ts';
 import { type Context, SETTLE_MS } from './context.ts';
 import { anomalyOf, atLevel, type Counterexample, involvedIn } from './counterexample.ts';
-import { mayLackDroppedRetry } from './policy.ts';
 import { Queue } from './scheduler.ts';
 import { levelOf } from './select-plans.ts';
 import { KEY, requestsFor, slicesOf, stepsFor } from './slices.ts';
@@ -141,8 +140,8 @@ class Shrinker {
   }
 
   /**
-   * Runs one candidate. Resolves with undefined if the candidate is invalid, is out of time or aborted, or needs more
-   * clients than the original plan.
+   * Runs one candidate. Resolves with undefined if the candidate is invalid, is out of time, aborted or set aside, or
+   * needs more clients than the original plan.
    */
   async #attempt(
     groups: Groups,
@@ -168,9 +167,8 @@ class Shrinker {
       // The program has already failed, so a candidate that writes too much must not take that verdict away.
       if (!(error instanceof Interrupted || error instanceof OutputLimitError)) throw error;
     });
-    // A candidate that may only fail because the run dropped a retry is no example of a failure without that excuse.
-    const isExcused = result?.kind === 'failed' && mayLackDroppedRetry(result.counterexample);
-    if (isExcused && !mayLackDroppedRetry(this.#found)) return undefined;
+    // Variations of such a plan would drop retries too, so they are not worth the time.
+    if (result?.kind === 'set aside') return undefined;
     // A warning must not shrink into a different kind of warning, which is reported separately.
     const isOther =
       level === 'strict' &&

@@ -3,6 +3,7 @@
  */
 import { systemClock } from '../../common/runtime/system.ts';
 import { causesFrom } from '../causes/causes.ts';
+import type { Anomaly } from '../causes/general-advice.ts';
 import { protocolCauses } from '../causes/protocol.ts';
 import { type Challenge, type Level, LEVELS, type Simulate, type Summary } from '../challenges/challenge.ts';
 import { challengeOf } from '../challenges/course.ts';
@@ -28,7 +29,16 @@ export async function explainRun(
     hasFailingKind(results) ||
     results.verdicts.maelstrom.valid !== true ||
     run.problems.length + run.trace.protocolProblems.length > 0;
-  return { ...run, results: isWrong ? await withSmallestRun(results, hosts, challengeOf(options)) : results };
+  if (!isWrong) return { ...run, results };
+  const challenge = challengeOf(options);
+  return { ...run, results: await withSmallestRun(results, hosts, challenge, anomaliesIn(run, challenge)) };
+}
+
+/** Returns the kinds of wrong answers that make a run invalid for Maelstrom. A run that ended in a crash has none. */
+function anomaliesIn({ trace, results }: CheckedRun, challenge: Challenge): Set<Anomaly> {
+  if (results.verdicts.maelstrom.valid !== false) return new Set();
+  const operations = trace.operations.filter(({ extra }) => !extra);
+  return new Set(Array.from(challenge.check({ ...trace, operations }, 'required'), ({ anomaly }) => anomaly));
 }
 
 const summaryOf = ({ trace, results }: CheckedRun, options: RunOptions): Summary => ({
@@ -57,12 +67,14 @@ const SEARCH_BUDGET_MS = 10_000;
 
 /**
  * Searches for the smallest failing run, and adds it and its cause to the results of a run that failed the strict
- * check. Sets `smallest` to null if the search finds nothing in time.
+ * check. Sets `smallest` to null if the search finds nothing in time. `provenAnomalies` are the kinds of wrong answers
+ * with which the run failed Maelstrom's check.
  */
 export async function withSmallestRun(
   results: Results,
   { stop, ...hosts }: Hosts & { readonly stop?: AbortSignal },
   challenge: Challenge,
+  provenAnomalies: ReadonlySet<Anomaly> = new Set(),
 ): Promise<Results> {
   const { check, verdicts, program } = results;
   if (verdicts.strict.valid === true || results.valid === 'unknown' || stop?.aborted) return results;
@@ -74,11 +86,7 @@ export async function withSmallestRun(
     // Skip the long plans if the program has just passed Maelstrom's check in a long run.
     const isSmallOnly = verdicts.maelstrom.valid === true;
     const context = { ...hosts, challenge, stop: AbortSignal.any(signals) };
-    const { counterexamples } = await findCounterexamples(context, {
-      levels,
-      isSmallOnly,
-      hasFailed: !isSmallOnly,
-    });
+    const { counterexamples } = await findCounterexamples(context, { levels, isSmallOnly, provenAnomalies });
     const { concurrency, nodeIds } = results.options;
     const counterexample = counterexamples.find(
       ({ level }) => level !== 'clients' || concurrency > nodeIds.length,

@@ -81,6 +81,8 @@ export class PlannedNetwork extends Network {
    */
   isEndless = false;
   isFlooded = false;
+  /** The messages that the network has dropped for that reason. A message that a fault has lost is not among them. */
+  readonly dropped: Message[] = [];
   /**
    * Whether the network has also dropped a message that a timer sent, such as a retry or gossip, although no equal message
    * had arrived since the latest client request.
@@ -136,6 +138,7 @@ export class PlannedNetwork extends Network {
     this.#peerMessages = this.#options.wasEndless || this.isEndless ? MAX_PEER_MESSAGES - MAX_NEW : 0;
     this.#askedMs = this.#options.clock.nowMs();
     this.#firstDropMs = undefined;
+    // A message that has arrived before can matter again. For example, the same poll now gets a reply with the new value.
     this.#arrived.clear();
     this.#hops.clear();
   }
@@ -237,6 +240,7 @@ export class PlannedNetwork extends Network {
     this.isFlooded ||= isMultiplying;
     this.isEndless = isKnown || isQuick || lacksTimers;
     if (!this.isEndless) return true;
+    this.dropped.push(message);
     this.#firstDropMs ??= clock.nowMs();
     const isFromTimer = clock.nowMs() - this.#firstDropMs > DIED_OUT_MS;
     this.hasDroppedRetry ||= isFromTimer && !this.#arrived.has(keyOf(message));

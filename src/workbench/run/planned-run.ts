@@ -94,6 +94,8 @@ export interface PlanTrace extends Trace, Timers {
   readonly counted: readonly Message[];
   /** Whether the messages between nodes kept multiplying until the network had to drop them. */
   readonly isFlooded: boolean;
+  /** The messages that the network dropped to stop an endless exchange, as opposed to those that a fault has lost. */
+  readonly dropped: readonly Message[];
   /** Whether the network dropped a retry or gossip to stop an endless exchange. See `PlannedNetwork.hasDroppedRetry`. */
   readonly hasDroppedRetry: boolean;
   /** Whether all nodes answered init. */
@@ -111,6 +113,8 @@ export interface PlanOptions {
   /** How long to wait after healing, before the final reads. If undefined, the run has no final reads. */
   readonly settleMs: number | undefined;
   readonly storeModel: StoreModel;
+  /** The node that gets the first final read of a small run. The other nodes follow in their usual order. */
+  readonly firstToRead?: string | undefined;
   /** The clients' timeout for a request. It defaults to Maelstrom's timeout. */
   readonly timeoutMs?: number | undefined;
   /** Whether the nodes sent messages to each other endlessly in an earlier run of the same program. */
@@ -267,7 +271,7 @@ class PlannedRun {
   async #conduct(): Promise<undefined> {
     await this.#start();
     await this.#takeSteps();
-    const { settleMs } = this.#options;
+    const { settleMs, firstToRead } = this.#options;
     if (settleMs === undefined) return;
     if (this.#load !== undefined) return this.#finishLoad(this.#load, settleMs);
     this.#recorder.note({ kind: 'settle', ms: settleMs });
@@ -276,7 +280,8 @@ class PlannedRun {
     const { hasTimers, pendingMs = 0, realClock } = this.#hosting;
     this.#timers = { hasTimers, pendingMs };
     // Read from one node at a time, so that no node's timeout fires while it waits for other nodes that are busy.
-    for (const node of this.#nodeIds) await this.#askLast(node);
+    if (firstToRead !== undefined) await this.#askLast(firstToRead);
+    for (const node of this.#nodeIds) if (node !== firstToRead) await this.#askLast(node);
     // Wait a little for late replies, which would show that the machine was too slow.
     if (realClock !== undefined) await pause(this.#clock, GRACE_MS);
     if (hasTimers) await this.#askAgain();
@@ -566,6 +571,7 @@ class PlannedRun {
       counted: this.#network.counted,
       isEndless: this.#network.isEndless,
       isFlooded: this.#network.isFlooded,
+      dropped: [...this.#network.dropped],
       hasDroppedRetry: this.#network.hasDroppedRetry,
       protocolProblems: this.#nodes.protocolProblems,
       outputs: this.#nodes.outputs,

@@ -233,6 +233,7 @@ const resultWith = (found: Diagnosed, verdict: NamedResult['verdict']): NamedRes
   verdict,
   counterexamples: [found],
   passed: [],
+  setAside: [],
   inconclusive: [],
   generated: 0,
   leftOut: 0,

@@ -29,6 +29,40 @@ test('in an endless exchange, a reply that reuses the msg_id of its request is n
   expect(endlessCause(tell, kept, kept, kept)?.id).toBe('answers-answers');
 });
 
+test.each<[string, string, Body[]]>([
+  ['each message once', 'never-stops', [{ type: 'tell' }, { type: 'tell_ok' }]],
+  [
+    'each message once, with in_reply_to 0',
+    'never-stops',
+    [{ type: 'tell' }, { type: 'tell_ok', in_reply_to: 0 }],
+  ],
+  [
+    'each message once, with a made-up id',
+    'never-stops',
+    [{ type: 'tell' }, { type: 'tell_ok', in_reply_to: -1 }],
+  ],
+  ['an acknowledgement', 'answers-answers', [{ type: 'tell_ok' }, { type: 'tell_ok_ok' }]],
+  [
+    'an acknowledgement with the same type',
+    'answers-answers',
+    [
+      { type: 'tell' },
+      { type: 'tell_ok' },
+      { type: 'tell_ok' },
+      { type: 'tell_ok' },
+      { type: 'tell_ok' },
+      { type: 'tell_ok' },
+    ],
+  ],
+])(
+  'an endless exchange without msg_id in which a node acknowledges %s is diagnosed as %s',
+  (_, id, bodies) => {
+    const cause = endlessCause(...bodies, ...bodies);
+    expect(cause?.id).toBe(id);
+    expect(cause?.evidence.includes('tell_ok')).toBe(id === 'answers-answers');
+  },
+);
+
 test.each([[{ Type: 'tell' }], [{ ...tell, in_reply_to: 0 }]])(
   'an endlessly repeated %j is diagnosed as endless forwarding, not as replies to replies',
   (body) => {

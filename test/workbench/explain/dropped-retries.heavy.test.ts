@@ -3,11 +3,19 @@ import { describe, expect, test } from 'vitest';
 import type { Body } from '../../../src/common/message.ts';
 import { pause } from '../../../src/common/runtime/clock.ts';
 import { VirtualClock } from '../../../src/common/sim/virtual-clock.ts';
+import {
+  asJson,
+  asJUnit,
+  inShort,
+  type NamedResult,
+  render,
+} from '../../../src/workbench/commands/explain-output.ts';
 import { explain } from '../../../src/workbench/explain/explain.ts';
 import { findCounterexamples, type Findings, searchPlan } from '../../../src/workbench/explain/search.ts';
+import { explainRun } from '../../../src/workbench/explain/whole-run.ts';
 import { type Plan, planFrom } from '../../../src/workbench/run/plan.ts';
 import { PlannedNetwork } from '../../../src/workbench/run/planned-network.ts';
-import { hosted, lighter, type Node } from '../challenges/nodes.ts';
+import { hosted, lighter, type Node, wholeRun } from '../challenges/nodes.ts';
 
 /** How many exchanges a request starts with each node. Fewer would be too slow to count as endless in virtual time. */
 const EXCHANGES = 8;
@@ -25,15 +33,29 @@ interface Behaviour {
   readonly starter?: string;
   /** Whether a node crashes once it has more values than any small plan sends. */
   readonly crashes?: boolean;
+  /** A value at whose broadcast a node crashes. Loads count their values from 0, and small plans from 1001. */
+  readonly crashesAt?: number;
   /** Whether a node ignores the values from other nodes. */
   readonly forgets?: boolean;
   /** Whether a node also resends its values when it gets a read. */
   readonly resendsAtRead?: boolean;
+  /** The largest number of values that a read returns. By default, it returns all values. */
+  readonly most?: number;
 }
 
 /** A broadcast node that answers answers. Its first broadcast starts exchanges of answers with all other nodes. */
 const answersAnswers =
-  ({ retryMs, pingMs, batchMs = 0, starter, crashes, forgets, resendsAtRead }: Behaviour): Node =>
+  ({
+    retryMs,
+    pingMs,
+    batchMs = 0,
+    starter,
+    crashes,
+    crashesAt,
+    forgets,
+    resendsAtRead,
+    most,
+  }: Behaviour): Node =>
   ({ node, others, tell, clock }) => {
     const values = new Set<unknown>();
     const own: unknown[] = [];
@@ -54,7 +76,7 @@ const answersAnswers =
         if (resendsAtRead) resend();
         // A trace has only the messages that arrive before its run ends.
         await pause(clock, 5);
-        return { type: 'read_ok', messages: [...values] };
+        return { type: 'read_ok', messages: [...values].slice(0, most) };
       }
       if (type !== 'broadcast') {
         if (Array.isArray(told) && !forgets) for (const value of told) values.add(value);
@@ -63,6 +85,7 @@ const answersAnswers =
       values.add(message);
       own.push(message);
       if (crashes && values.size > 10) throw new Error('too many values');
+      if (message === crashesAt) throw new Error('a bad value');
       clock.after(batchMs, () => tellAll({ type: 'values', values: [message] }));
       if (own.length === 1 && node === (starter ?? node))
         for (let count = 0; count < EXCHANGES; count++) tellAll({ type: 'hello', hop: 0 });
@@ -87,6 +110,42 @@ async function firstOf(findings: Promise<Findings>): Promise<unknown[]> {
 
 const levels = ['required'] as const;
 const PARTITION = 'partition n0, broadcast n1 + wait n1';
+
+/** Runs `explain` on the given stages, with the whole search or with only one plan. */
+async function explained(
+  behaviour: Behaviour,
+  stages: readonly string[],
+  plan?: string,
+): Promise<NamedResult> {
+  const { hostsOn } = contextOf(behaviour);
+  const stop = new AbortController().signal;
+  const task = { hostsOn, stages: stages.map(lighter), check: 'maelstrom', plan, stop } as const;
+  const [result] = await explain(['./node'], task);
+  if (result === undefined) throw new Error('explain has no result');
+  return { ...result, name: './node' };
+}
+
+const textOf = (lines: readonly string[]): string => lines.join(' ').replaceAll(/ +/g, ' ');
+
+/**
+ * Resolves with the results of a whole run of `test`, including the smallest failing run. `searchedValues` are the values that
+ * were broadcast during the search for that run.
+ */
+async function tested(behaviour: Behaviour) {
+  const node = answersAnswers(behaviour);
+  const run = await wholeRun('3c', node, { 'time-limit': '5' });
+  const options = { ...run.results.options, faults: new Set(['partition'] as const) };
+  const searchedValues = new Set<unknown>();
+  const watched: Node = (ports) => {
+    const handle = node(ports);
+    return (body, src) => {
+      if (body['type'] === 'broadcast') searchedValues.add(body['message']);
+      return handle(body, src);
+    };
+  };
+  const { results } = await explainRun(run, options, { hostsOn: hosted(watched) });
+  return { ...results, searchedValues };
+}
 
 describe('nodes that answer answers', () => {
   test.each([50, 400, 2000])(
@@ -128,22 +187,8 @@ describe('nodes that answer answers', () => {
   });
 
   test('solve 3b but fail 3c if they send each value once from a timer', async () => {
-    const { hostsOn } = contextOf({ batchMs: 400, starter: 'n0' });
-    const stages = [lighter('3b'), challenge];
-    const stop = new AbortController().signal;
-    const [result] = await explain(['./node'], {
-      hostsOn,
-      stages,
-      check: 'maelstrom',
-      plan: undefined,
-      stop,
-    });
-    expect([result?.solved?.name, result?.challenge.name, result?.verdict]).toEqual(['3b', '3c', 'wrong']);
-  });
-
-  test('fail a small plan that drops their retries if they have already failed a whole run', async () => {
-    const findings = findCounterexamples(contextOf({ retryMs: 400 }), { levels, hasFailed: true });
-    expect(await firstOf(findings)).toEqual(['required', 'answers-answers', PARTITION]);
+    const result = await explained({ batchMs: 400, starter: 'n0' }, ['3b', '3c']);
+    expect([result.solved?.name, result.challenge.name, result.verdict]).toEqual(['3b', '3c', 'wrong']);
   });
 
   test.each<[string, Behaviour]>([
@@ -159,7 +204,101 @@ describe('nodes that answer answers', () => {
   });
 });
 
-test('while the network drops messages, a run keeps waiting until a timer sends a message that has not arrived', async () => {
+describe('a run that is set aside', () => {
+  const correct = { retryMs: 400, starter: 'n1' };
+  /** The first plan of this node is set aside, although it shows the cause `forgets`. */
+  const forgetful = { retryMs: 400, pingMs: 400, forgets: true };
+
+  test('is not among the plans that passed, and a lower stage gets it as set aside too', async () => {
+    const context = contextOf(correct);
+    const higher = await findCounterexamples(context, { levels });
+    expect(higher.attempts.get(`required ${PARTITION}`)?.kind).toBe('set aside');
+    const lower = await findCounterexamples(context, { levels, above: higher.attempts });
+    for (const { passed, setAside } of [higher, lower]) {
+      expect(passed.map(({ text }) => text)).not.toContain(PARTITION);
+      expect(setAside.map(({ trace }) => trace.plan.text)).toContain(PARTITION);
+    }
+  });
+
+  test('is not the example for an unrelated loss of values under load', async () => {
+    const { counterexamples, setAside } = await findCounterexamples(contextOf({ ...correct, most: 10 }), {
+      levels,
+    });
+    expect(setAside).not.toEqual([]);
+    expect(counterexamples).toMatchObject([
+      { level: 'required', anomaly: 'lost', operation: { value: { length: 10 } } },
+    ]);
+    expect(counterexamples[0]?.cause?.id).not.toBe('answers-answers');
+  });
+
+  test('is not diagnosed as told-once if the run itself has dropped the only message with the value', async () => {
+    const [found] = (await searchPlan(planOf(PARTITION), contextOf({ starter: 'n1', batchMs: 1500 })))
+      .counterexamples;
+    expect(found).toMatchObject({ isSetAside: true, cause: { id: 'answers-answers' } });
+  });
+
+  test('does not hide the crash that ended a run of test', async () => {
+    expect(await tested({ ...correct, crashes: true })).toMatchObject({
+      valid: 'crashed',
+      smallest: { problem: expect.stringContaining('exited with status 1') },
+    });
+  });
+
+  test('is not the example for a crash under load, even if it shows a cause', async () => {
+    const stage = { ...challenge, first: ['broadcast n0'], plans: { required: [] } };
+    const context = { ...contextOf({ ...forgetful, crashesAt: 3 }), challenge: stage };
+    const { counterexamples, setAside } = await findCounterexamples(context, { levels });
+    expect(setAside.map(({ trace }) => trace.plan.text)).toEqual(['broadcast n0']);
+    expect(counterexamples).toMatchObject([{ level: 'required', kind: 'stopped' }]);
+  });
+
+  test('does not end the search after a crash in a run of test, even if it shows a cause', async () => {
+    const { valid, searchedValues } = await tested({ ...forgetful, crashesAt: 3 });
+    expect(valid).toBe('crashed');
+    expect([...searchedValues]).not.toEqual([1001]);
+  });
+
+  test('is not the example for an unrelated loss of values in a run of test', async () => {
+    const { valid, smallest, diagnoses } = await tested({ ...correct, most: 10 });
+    expect(valid).toBe(false);
+    expect(smallest?.plan).not.toBe(PARTITION);
+    expect(diagnoses.map(({ id }) => id)).not.toContain('answers-answers');
+  });
+
+  test('is the example for the same problem in a run of test if it shows another cause, and no further plan runs', async () => {
+    const { smallest, searchedValues } = await tested(forgetful);
+    expect(smallest).toMatchObject({ plan: 'broadcast n0', diagnosis: 'forgets' });
+    expect([...searchedValues]).toEqual([1001]);
+  });
+
+  test('is mentioned beside a pass in every form of output, with the command that shows it', async () => {
+    const result = await explained(correct, ['3c']);
+    const note = /explain set aside \d+ small runs? of challenge 3c .* fix the endless messages before/;
+    expect(result.verdict).toBe('right');
+    expect(textOf(render(result, false))).toMatch(note);
+    expect(textOf(render(result, false))).toContain(`--plan '${result.setAside[0]?.trace.plan.text}'`);
+    expect(textOf(asJUnit([result]).split('\n'))).toMatch(note);
+    expect(inShort(result)).toMatch(/^solves 3c; \d+ small runs? set aside/);
+    expect(asJson(result).setAside).toContain(PARTITION);
+  });
+
+  test('fails under --plan, which shows the wrong read and says that a dropped retry may be the reason', async () => {
+    const result = await explained(correct, ['3c'], PARTITION);
+    expect(result).toMatchObject({ verdict: 'wrong', passed: [] });
+    expect(textOf(render(result, true))).toMatch(
+      /n0 returned \[\], without 1001 .* a dropped retry may be the reason/,
+    );
+  });
+
+  test('is not mentioned if no run has dropped a retry', async () => {
+    const result = await explained({}, ['3c'], PARTITION);
+    expect(result).toMatchObject({ verdict: 'wrong', setAside: [] });
+    expect(textOf(render(result, true))).not.toContain('dropped retry');
+  });
+});
+
+/** Returns a network for nodes that are known to send endlessly, and a function that sends messages from n0 to n1. */
+function endlessNetwork() {
   const clock = new VirtualClock();
   const hosting = hosted(() => () => undefined)(clock, {});
   const options = { clock, hosting, nodes: 2, wasEndless: true, onSend: undefined, onDelivery() {} };
@@ -172,10 +311,27 @@ test('while the network drops messages, a run keeps waiting until a timer sends 
       network.send({ src: 'n0', dest: 'n1', body: { value, msg_id: ms + id } });
     return network.isSilenced;
   };
+  return { network, isSilencedAfter };
+}
+
+test('while the network drops messages, a run keeps waiting until a timer sends a message that has not arrived', async () => {
+  const { isSilencedAfter } = endlessNetwork();
   expect({
     loop: await isSilencedAfter(0, 1, 300),
     endOfLoop: await isSilencedAfter(5, 2),
     repetition: await isSilencedAfter(500, 1),
     newValue: await isSilencedAfter(500, 3),
   }).toEqual({ loop: false, endOfLoop: false, repetition: false, newValue: true });
+});
+
+test('a dropped poll counts as a dropped retry if the same poll has only arrived before the latest request', async () => {
+  const { network, isSilencedAfter } = endlessNetwork();
+  const [poll, loop] = [1, 2];
+  await isSilencedAfter(0, poll);
+  await isSilencedAfter(5, loop);
+  network.beginRequest();
+  await isSilencedAfter(5, loop, 300);
+  expect(network.hasDroppedRetry).toBe(false);
+  await isSilencedAfter(500, poll);
+  expect(network.hasDroppedRetry).toBe(true);
 });

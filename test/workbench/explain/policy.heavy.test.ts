@@ -13,7 +13,6 @@ import {
   canRecheckInPlace,
   factsOf,
   type History,
-  mayLackDroppedRetry,
   nextStep,
   type RunFacts,
   type Step,
@@ -24,7 +23,7 @@ import { type Plan, planFrom } from '../../../src/workbench/run/plan.ts';
 import { type PlanTrace, runPlan } from '../../../src/workbench/run/planned-run.ts';
 import { broadcast, hosted, ids, lighter, type Node, transactions } from '../challenges/nodes.ts';
 
-type Flag = 'wasDeterministic' | 'mayHaveTimedOut' | 'isWarning' | 'isLastRun';
+type Flag = 'wasDeterministic' | 'mayHaveTimedOut' | 'mayLackRetry' | 'isWarning' | 'isLastRun';
 
 test.each<[RunFacts['run'], RunFacts['problem'], Flag[], Step]>([
   ['first in lockstep', 'none', ['wasDeterministic'], 'pass'],
@@ -59,6 +58,11 @@ test.each<[RunFacts['run'], RunFacts['problem'], Flag[], Step]>([
   ['real time', 'other', ['mayHaveTimedOut'], 'confirm'],
   ['full settle', 'other', ['mayHaveTimedOut'], 'fail'],
   ['confirm', 'other', ['mayHaveTimedOut'], 'fail'],
+
+  ['first in lockstep', 'unsettled', ['mayLackRetry'], 'real time'],
+  ['first in lockstep', 'proven', ['mayLackRetry'], 'set aside'],
+  ['real time', 'other', ['mayLackRetry'], 'set aside'],
+  ['full settle', 'other', ['mayLackRetry'], 'set aside'],
 ])(
   'after a run of the kind "%s" with the problem "%s" and the flags %j, the next step is "%s"',
   (run, problem, flags, step) => {
@@ -68,6 +72,7 @@ test.each<[RunFacts['run'], RunFacts['problem'], Flag[], Step]>([
         problem,
         wasDeterministic: flags.includes('wasDeterministic'),
         mayHaveTimedOut: flags.includes('mayHaveTimedOut'),
+        mayLackRetry: flags.includes('mayLackRetry'),
         isDecisive: !flags.includes('isWarning'),
         isLastRun: flags.includes('isLastRun'),
       }),
@@ -206,10 +211,12 @@ const historyOf = (first: Counterexample, changes: Partial<History> = {}): Histo
 test.each([
   ['a low final read', true, forgets, {}],
   ['a low final read in a flood', false, forgets, { isFlooded: true }],
+  ['a low final read after a load', false, forgets, { plan: planOf('load 1000', '4') }],
   ['a sum that is too high', false, tooHigh, {}],
   ['a crash', false, ['4', 'add n0', crashing], {}],
 ] as const)('whether a dropped retry can excuse %s is %s', async (_, isExcused, run, changes) => {
-  expect(mayLackDroppedRetry(await problemIn(run, { hasDroppedRetry: true, ...changes }))).toBe(isExcused);
+  const found = await problemIn(run, { hasDroppedRetry: true, ...changes });
+  expect(factsOf(historyOf(found)).mayLackRetry).toBe(isExcused);
 });
 
 describe('the first run of a plan', () => {
