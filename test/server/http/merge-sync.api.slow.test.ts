@@ -1,7 +1,7 @@
 /** Tests that the response of /counter/sync/KEY is always a valid body for /counter/merge/KEY. */
 import { describe, expect, test } from 'vitest';
 import { errorOf } from '../../support/http/api-error.ts';
-import { type ServerProcess, jsonOf, startServer } from '../../support/process/server-process.ts';
+import { isOnEtcd, type ServerProcess, jsonOf, startServer } from '../../support/process/server-process.ts';
 
 const [server, other] = await Promise.all([startServer(), startServer({ args: ['--node-id', 'other'] })]);
 
