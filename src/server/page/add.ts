@@ -1,11 +1,14 @@
 /**
- * Increments a counter when a form is submitted, and shows any error below the form.
+ * Increments a counter when a form is submitted, and reports each failure in a line of its own.
  *
- * If the page does not learn the outcome, the error says that the increment may or may not have been counted. An error
- * stays until the form is submitted again. An error about the token also goes away when it no longer applies.
+ * A refusal is shown below the form until the form is submitted again. A refusal because of the token also goes away
+ * when the page has a better token.
+ *
+ * If the page does not learn the outcome, the increment may or may not have been counted. The user must not miss that,
+ * so it is shown in a notice that belongs to no form or row, and stays until the user dismisses it.
  */
 import { ApiError, increment } from './api.ts';
-import { setLine } from './dom.ts';
+import { byId } from './dom.ts';
 import { formatCount } from './format.ts';
 import { reasonOf } from './reasons.ts';
 import { isCurrent, onTokenState, type TokenState, tokenState } from './token.ts';
@@ -13,17 +16,27 @@ import { isCurrent, onTokenState, type TokenState, tokenState } from './token.ts
 export interface AddForm {
   readonly amount: HTMLInputElement;
   readonly button: HTMLElement;
-  readonly error: HTMLElement;
+  /** The element that holds the lines with the form's refusals. */
+  readonly errors: HTMLElement;
 }
 
 export type Outcome = 'added' | 'refused' | 'unknown';
 
-/** The lines that show a refusal, each with a function that says whether the token has outdated the refusal. */
+const unknownOutcomes = byId('unknown-outcomes', HTMLElement);
+
+/**
+ * Maps each line that shows a refusal to a function that is called after every change of the token's state. If the
+ * function returns true, the line is removed.
+ */
 const refusals = new Map<HTMLElement, () => boolean>();
 
 onTokenState(() => {
-  for (const [line, isOutdated] of refusals) if (isOutdated()) showError(line, '');
+  for (const [line, isOutdated] of refusals) {
+    if (isOutdated()) line.remove();
+    if (!line.isConnected) refusals.delete(line);
+  }
 });
+byId('dismiss', HTMLElement).addEventListener('click', () => unknownOutcomes.replaceChildren());
 
 export const amountIn = (field: HTMLInputElement): number => Number(field.value || 1);
 
@@ -31,11 +44,11 @@ export const amountIn = (field: HTMLInputElement): number => Number(field.value 
 export const describeIncrement = (key: string, amount: number): string =>
   `${formatCount(amount)} to “${key}”`;
 
-/** Adds the form's amount to a counter. Never rejects: an error is shown in the form instead. */
-export async function add(key: string, { amount: field, button, error: line }: AddForm): Promise<Outcome> {
+/** Adds the form's amount to a counter. Never rejects: an error is shown on the page instead. */
+export async function add(key: string, { amount: field, button, errors }: AddForm): Promise<Outcome> {
   const amount = amountIn(field);
   const sent = tokenState();
-  showError(line, '');
+  errors.replaceChildren();
   button.ariaBusy = 'true';
   try {
     await increment(key, amount);
@@ -43,14 +56,17 @@ export async function add(key: string, { amount: field, button, error: line }: A
   } catch (error) {
     const what = describeIncrement(key, amount);
     if (!(error instanceof ApiError && error.provesRefusal)) {
-      showError(line, `Adding ${what} may or may not have worked. Look at the counter before you add again.`);
+      unknownOutcomes.prepend(
+        errorLine(`Adding ${what} may or may not have worked. Look at the counter before you add again.`),
+      );
       return 'unknown';
     }
-    const isOutdated = (): boolean => isAboutEarlierToken(error, sent);
+    const isOutdated = (): boolean => isTokenProblemGone(error, sent);
     if (isOutdated()) {
-      showError(line, `Could not add ${what}. Try again.`);
+      errors.append(errorLine(`Could not add ${what}. Try again.`));
     } else {
-      showError(line, `Could not add ${what}, because ${reasonOf(error)}.`);
+      const line = errorLine(`Could not add ${what}, because ${reasonOf(error)}.`);
+      errors.append(line);
       refusals.set(line, isOutdated);
     }
     return 'refused';
@@ -59,13 +75,15 @@ export async function add(key: string, { amount: field, button, error: line }: A
   }
 }
 
-/** Whether the server has refused a token that has been replaced since, or that the server now accepts. */
-function isAboutEarlierToken({ code }: ApiError, sent: TokenState): boolean {
+/**
+ * Whether the token was the reason for a refusal, and that reason is gone. After `unauthorized`, it is gone when the
+ * server has accepted a token. After `forbidden`, it is gone when the user has entered another token.
+ */
+function isTokenProblemGone({ code }: ApiError, sent: TokenState): boolean {
   if (code === 'unauthorized') return tokenState().verdict === 'accepted';
   return code === 'forbidden' && !isCurrent(sent);
 }
 
-function showError(line: HTMLElement, text: string): void {
-  refusals.delete(line);
-  setLine(line, text);
+function errorLine(text: string): HTMLElement {
+  return Object.assign(document.createElement('p'), { className: 'error', textContent: text });
 }

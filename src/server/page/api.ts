@@ -39,7 +39,7 @@ export class ApiError extends Error {
 
   constructor(body: unknown, status: number) {
     const { code, message } = members(members(body)['error'] ?? {});
-    super();
+    super(typeof message === 'string' ? message : '');
     this.status = status;
     const hasOwnFormat = typeof message === 'string' && typeof code === 'string' && /^[a-z_]+$/.test(code);
     this.code = hasOwnFormat ? code : undefined;
@@ -66,7 +66,10 @@ interface RequestOptions {
   readonly signal?: AbortSignal;
   /** The state whose token is sent. The default is the current state. */
   readonly sent?: TokenState;
-  /** What it means for the page if the server refuses the token. */
+  /**
+   * The flags to set in the token's state if the response has status 401. A refused list sets `isLocked`, which hides
+   * the counters. A refused increment sets `isWanted`, which only opens the form for the token.
+   */
   readonly ifRefused?: Parameters<typeof reportRefused>[1];
 }
 
@@ -124,8 +127,11 @@ export async function increment(key: string, amount: number): Promise<number> {
  * Asks the server about the token, unless there is none or it is already accepted. Never rejects: without an answer,
  * the verdict stays as it is.
  *
- * This reads from a route that requires the main token even on a public server. The server checks the token first, so
- * any other answer of its own than `unauthorized` shows that the token is valid, or that the server needs none.
+ * The request is `GET /counter/sync/KEY`, because that route changes nothing and requires a token even on a public
+ * server. The key does not matter, so this uses `default`, the key of the shared counter of `/count`.
+ *
+ * The server checks the token before anything else, and answers `unauthorized` if the token is wrong. So every other
+ * answer from the server means that the token works, including `forbidden`, which a restricted token gets.
  */
 export async function checkToken(): Promise<void> {
   const sent = tokenState();

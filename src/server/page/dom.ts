@@ -13,16 +13,12 @@ export function find<T extends Element>(root: ParentNode, selector: string, type
 export const byId = <T extends HTMLElement>(id: string, type: new () => T): T =>
   find(document, `#${id}`, type);
 
-/**
- * Sets the text of an element. The text is also its tooltip, in case the element is too narrow to show all of it. If
- * the element is in the error row of a counter, that row is hidden while the text is empty.
- */
+/** Sets the text of an element. The text is also its tooltip, in case the element is too narrow to show all of it. */
 export function setLine(line: HTMLElement, text: string): void {
   // Skip unchanged text, because setting it again would clear the user's selection.
   if (line.textContent === text) return;
   line.textContent = text;
   line.title = text;
-  line.closest('.slip')?.toggleAttribute('hidden', text === '');
 }
 
 /**

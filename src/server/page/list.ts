@@ -6,8 +6,9 @@
  * its response, because they may be newer. Counters only grow, so a change with a lower value than the row's is
  * outdated and is ignored.
  *
- * While the user aims at a row (see aim.ts), the rows keep their order, and new rows are added at the end. Only a new
- * filter or order, which the user has chosen, is applied at once.
+ * While the user aims at a row (see aim.ts), the rows keep their order, and new rows are added at the end. After the
+ * user has chosen another filter or order, the table is hidden until the new list arrives, so that the user cannot aim
+ * at a row that is about to be replaced.
  */
 import type { AddForm } from './add.ts';
 import { Aim } from './aim.ts';
@@ -47,8 +48,6 @@ export class CounterList {
   readonly #aim = new Aim(() => this.#catchUp());
   /** The number of rows that the latest list did not contain, and that were only kept because of the user's aim. */
   #leftovers = 0;
-  /** Whether the rows still belong to an earlier filter or order. */
-  #isReselected = false;
   /** Why the latest request for the list has failed, or undefined if it has not. */
   #failure: unknown;
   #prefix = '';
@@ -56,7 +55,7 @@ export class CounterList {
   #wanted = PAGE_SIZE;
   /**
    * The last counter of the loaded list, if the server has more counters after it. Null if the list is complete, and
-   * undefined if it has not been loaded yet.
+   * undefined if no list has been loaded for the current prefix and order.
    */
   #end: Place | null | undefined;
   /** Aborts the pending request for the list. */
@@ -93,9 +92,11 @@ export class CounterList {
     this.#showStatus();
   }
 
-  /** Changes the prefix or the order of the list. The old rows stay visible until `load` replaces them. */
+  /**
+   * Changes the prefix or the order of the list. The old rows are only hidden, so that a row which is also in the new
+   * list keeps its trend and its typed amount.
+   */
   select(prefix: string, order: Order): void {
-    this.#isReselected = true;
     this.#end = undefined;
     this.#wanted = PAGE_SIZE;
     this.#prefix = prefix;
@@ -120,8 +121,8 @@ export class CounterList {
     } catch (error) {
       if (signal.aborted) return; // A newer request has replaced this one, and will apply the held changes.
       this.#failure = error;
-      // Outdated rows are better than none, but not if they belong to another filter or another token.
-      if (this.#isReselected || this.isForbidden) this.#clear();
+      // Outdated rows are better than none, but not if the token may not list them.
+      if (this.isForbidden) this.#clear();
     }
     const held = this.#held;
     this.#held = undefined;
@@ -162,7 +163,7 @@ export class CounterList {
    */
   tick(seconds: number): void {
     for (const row of this.#rows.values()) row.tick(seconds);
-    if (this.#order === 'value' && this.#aim.form === undefined) this.#sort();
+    if (this.#order === 'value' && this.#aim.rowForm === undefined) this.#sort();
   }
 
   /** Makes the changes that had to wait while the user was aiming at a row. */
@@ -188,9 +189,10 @@ export class CounterList {
   }
 
   #replace({ counters, hasMore }: Loaded): void {
-    const aimedAt = this.#isReselected ? undefined : this.#aim.form;
+    const aimedAt = this.#aim.rowForm;
     const keys = new Set(counters.map(({ key }) => key));
-    // Removing a row above the one that the user aims at would leave a gap.
+    // Keep the row that the user aims at, and all rows above it. If those were removed, aim.ts would hold the row in
+    // place by moving the page down, which would leave an empty area above the header.
     this.#keepRows(
       ({ key, body }) => keys.has(key) || (aimedAt !== undefined && beginsBefore(body, aimedAt)),
     );
@@ -199,17 +201,13 @@ export class CounterList {
     }
     this.#end = hasMore ? counters.at(-1) : null;
     this.#leftovers = this.#rows.size - keys.size;
-    this.#isReselected = false;
-    if (aimedAt !== undefined) return;
-    this.#sort();
-    this.#aim.restart();
+    if (aimedAt === undefined) this.#sort();
   }
 
   #clear(): void {
     this.#keepRows(() => false);
     this.#end = undefined;
     this.#leftovers = 0;
-    this.#isReselected = false;
   }
 
   #keepRows(isKept: (row: CounterRow) => boolean): void {
@@ -237,7 +235,7 @@ export class CounterList {
 
   #insert(counter: Counter, start: number): CounterRow {
     const row = new CounterRow(counter, start, this.#onAdd);
-    const next = this.#aim.form === undefined ? this.#rowAfter(row) : undefined;
+    const next = this.#aim.rowForm === undefined ? this.#rowAfter(row) : undefined;
     table.insertBefore(row.body, next?.body ?? null);
     this.#rows.set(row.key, row);
     return row;
@@ -273,14 +271,15 @@ export class CounterList {
   }
 
   #showStatus(): void {
-    const { size } = this.#rows;
+    const size = this.#end === undefined ? 0 : this.#rows.size;
     const hasFailed = this.#failure !== undefined;
     const isFiltered = this.#prefix !== '';
     const isKnownEmpty = size === 0 && this.#end === null && !hasFailed;
     table.hidden = size === 0;
     emptyHint.hidden = !isKnownEmpty || isFiltered;
     const none = isKnownEmpty && isFiltered ? 'No key begins with this prefix.' : '';
-    extent.textContent = size > 0 ? `${size} shown` : none;
+    if (this.#end === undefined && !hasFailed) extent.textContent = 'Loading…';
+    else extent.textContent = size > 0 ? `${size} shown` : none;
     more.hidden = !this.#end || (this.#order === 'value' && this.#wanted >= MAX_LARGEST);
     restriction.hidden = !this.isForbidden;
     // The form for the token says all there is to say about a missing or wrong token.

@@ -75,7 +75,12 @@ function tick(): void {
   list.tick(seconds);
 }
 
-/** Checks a token that the user has entered, and loads the counters again whenever the token may permit more or less. */
+/**
+ * Reacts to a change of the token's state. A token that the user has entered is checked with the server.
+ *
+ * The event stream is reopened, which also reloads the list, in two cases: the token has been replaced, so it may permit
+ * other counters, or the server has begun to accept the token while the stream is closed.
+ */
 function followToken({ token, verdict }: TokenState, previous: TokenState): void {
   const hasBecome = (wanted: TokenState['verdict']): boolean =>
     verdict === wanted && previous.verdict !== wanted;

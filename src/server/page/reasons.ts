@@ -4,12 +4,13 @@
  * The reasons are in the past tense, so that a message about an attempt stays true when the server has recovered.
  */
 import { ApiError } from './api.ts';
+import { formatCount } from './format.ts';
 
 const BUSY = 'the server was busy';
 const INVALID_NAME = 'keys are limited to 256 bytes, without control characters';
 
 const REASONS: Readonly<Record<string, string>> = {
-  forbidden: 'the token does not permit it',
+  forbidden: 'the token did not permit it',
   foreign_origin: "the page's address was not in --allow-origin",
   invalid_key: INVALID_NAME,
   invalid_prefix: INVALID_NAME,
@@ -21,13 +22,18 @@ const REASONS: Readonly<Record<string, string>> = {
   too_many_counters: 'the server had reached --max-counters',
   too_many_idempotency_keys: BUSY,
   too_many_requests: BUSY,
-  unauthorized: 'that requires a valid token',
+  unauthorized: 'the server required a valid token',
   unavailable: 'the server, a peer or etcd was unavailable',
   unknown_outcome: "the server's storage failed",
 };
 
+/** Finds a token's limit in the server's message. An amount above the limit has no error code of its own. */
+const AMOUNT_LIMIT = / by more than (\d+) at a time$/;
+
 /** Returns a clause that can follow "because". */
 export function reasonOf(error: unknown): string {
   if (!(error instanceof ApiError)) return 'the server did not answer';
+  const [, limit] = AMOUNT_LIMIT.exec(error.message) ?? [];
+  if (limit !== undefined) return `the token permitted at most ${formatCount(Number(limit))} at a time`;
   return REASONS[error.code ?? ''] ?? `the server answered with error ${error.status}`;
 }

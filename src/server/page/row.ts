@@ -101,7 +101,7 @@ export class CounterRow {
     if (name.parentElement !== null) name.parentElement.title = key;
     const amount = find(body, 'input', HTMLInputElement);
     const button = find(body, 'button', HTMLButtonElement);
-    const error = find(body, '.error', HTMLElement);
+    const errors = find(body, '.slip div', HTMLElement);
     const nameButton = (): void => {
       button.textContent = `+${amount.value || 1}`;
       button.ariaLabel = `Add ${amount.value || 1} to ${key}`;
@@ -110,7 +110,7 @@ export class CounterRow {
     amount.ariaLabel = `Amount to add to ${key}`;
     amount.addEventListener('input', nameButton);
     find(body, 'form', HTMLFormElement).addEventListener('submit', () =>
-      onAdd(key, { amount, button, error }),
+      onAdd(key, { amount, button, errors }),
     );
   }
 }

@@ -16,6 +16,8 @@ export interface TokenState {
   readonly isLocked: boolean;
   /** Whether the user has done something that needs a token: tried to add without one, or chosen to change it. */
   readonly isWanted: boolean;
+  /** The accepted token that `token` has replaced, until the server accepts `token` too. Otherwise `''`. */
+  readonly previousToken: string;
 }
 
 type Listener = (state: TokenState, previous: TokenState) => void;
@@ -33,6 +35,7 @@ let state: TokenState = {
   ...unchecked(sessionStorage.getItem('token') ?? ''),
   isLocked: false,
   isWanted: false,
+  previousToken: '',
 };
 
 export const tokenState = (): TokenState => state;
@@ -45,14 +48,22 @@ export function onTokenState(listener: Listener): void {
 export const authorization = ({ token }: TokenState): Record<string, string> =>
   token === '' ? {} : { Authorization: `Bearer ${SENDABLE.test(token) ? token : WRONG_TOKEN}` };
 
-/** Replaces the token, or removes it if `token` is `''`. */
 export function enterToken(token: string): void {
   sessionStorage.setItem('token', token);
-  update({ ...unchecked(token), isWanted: token !== '' });
+  const previousToken = state.verdict === 'accepted' ? state.token : state.previousToken;
+  update({ ...unchecked(token), isWanted: true, previousToken });
 }
 
-export function setTokenWanted(isWanted: boolean): void {
-  update({ isWanted });
+export function askForToken(): void {
+  update({ isWanted: true });
+}
+
+/** Stops asking for a token. Goes back to the previous token if there is one, and otherwise drops a wrong token. */
+export function cancelToken(): void {
+  const { verdict, previousToken } = state;
+  if (verdict !== 'wrong' && previousToken === '') return update({ isWanted: false });
+  sessionStorage.setItem('token', previousToken);
+  update({ ...unchecked(previousToken), isWanted: false, previousToken: '' });
 }
 
 /** Whether the page still has the token with which a request was sent. */
@@ -61,7 +72,12 @@ export const isCurrent = (sent: TokenState): boolean => sent.token === state.tok
 /** Records that a request has passed the server's check of the token. */
 export function reportAccepted(sent: TokenState): void {
   if (!isCurrent(sent) || state.verdict === 'accepted') return;
-  update({ verdict: sent.token === '' ? 'missing' : 'accepted', isLocked: false, isWanted: false });
+  update({
+    verdict: sent.token === '' ? 'missing' : 'accepted',
+    isLocked: false,
+    isWanted: false,
+    previousToken: '',
+  });
 }
 
 /** Records that the server has listed counters. That says nothing about the token, because the server may be public. */

@@ -3,6 +3,7 @@ import type { Browser, Page, Route } from 'playwright-core';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
 import { startServer } from '../../support/process/server-process.ts';
+import { addToNewKey, expectErrors, expectKeys, INCREMENTS } from './open-page.ts';
 
 /** What the network does with one attempt. */
 type Fate = (route: Route, page: Page) => Promise<unknown>;
@@ -57,7 +58,7 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
     await page.locator('#new button').click();
     await page.locator('#new button[aria-busy=false]').waitFor();
     return {
-      text: (await page.locator('#new-error, #new-done').allTextContents()).join(''),
+      text: (await page.locator('.error, #new-done').allTextContents()).join(''),
       asksForToken: await page.locator('#unlock').isVisible(),
       value: (await server.read('tea')).value,
       attempts,
@@ -161,5 +162,22 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
   test('is reported as not added if the server refuses the first attempt', async () => {
     const text = 'Could not add 1 to “tea”, because the server, a peer or etcd was unavailable.';
     expect(await addWith(outage)).toMatchObject({ text, value: 0, attempts: 1 });
+  });
+
+  test('is shown as unknown until the user dismisses that, whatever the user adds or filters', async () => {
+    const { page } = await pageWithFive('tea');
+    await page.route(INCREMENTS, (route) => route.fulfill({ status: 504, json: {} }), { times: 2 });
+    await addToNewKey(page, 'tea');
+    await expectErrors(page, [MAY_HAVE_COUNTED]);
+    await page.getByLabel('Add 1 to tea').click();
+    await expectErrors(page, [MAY_HAVE_COUNTED, MAY_HAVE_COUNTED]);
+    await page.getByLabel('Add 1 to tea').click();
+    await addToNewKey(page, 'coffee');
+    await page.getByText('Added 1 to “coffee”.').waitFor();
+    await page.locator('#prefix').fill('c');
+    await expectKeys(page, ['coffee']);
+    await expectErrors(page, [MAY_HAVE_COUNTED, MAY_HAVE_COUNTED]);
+    await page.getByRole('button', { name: 'Dismiss' }).click();
+    await expectErrors(page, []);
   });
 });

@@ -4,7 +4,16 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { eventually, until } from '../../support/eventually.ts';
 import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
 import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
-import { expectKeys, INCREMENTS, openPage, PHONE, skipToRepair } from './open-page.ts';
+import {
+  expectKeys,
+  holdResponses,
+  INCREMENTS,
+  LISTS,
+  openPage,
+  pauseClock,
+  PHONE,
+  skipToRepair,
+} from './open-page.ts';
 
 const numbered = (prefix: string, count: number): string[] =>
   Array.from({ length: count }, (_, n) => `${prefix}${100 + n}`);
@@ -77,7 +86,7 @@ const CHANGES: readonly (readonly [string, Change])[] = [
   ],
 ];
 
-describe.skipIf(!hasChromium)(`the row under the pointer${chromiumSuffix}`, () => {
+describe.skipIf(!hasChromium)(`the row or field under the pointer${chromiumSuffix}`, () => {
   let browser: Browser;
   beforeAll(async () => {
     browser = await launchChromium();
@@ -142,8 +151,7 @@ describe.skipIf(!hasChromium)(`the row under the pointer${chromiumSuffix}`, () =
     await page.getByText('77', { exact: true }).waitFor();
     await reconnect(page);
     await skipToRepair(page);
-    // The clock stands still, so that a busy machine does not make the pointer slow.
-    await page.clock.pauseAt((await page.evaluate<number>('Date.now()')) + 10_000);
+    await pauseClock(page);
     const box = await buttonOf(page, 'm').boundingBox();
     await page.mouse.move(Number(box?.x) + 5, Number(box?.y) + 5, { steps: 20 });
     await page.clock.runFor(2000);
@@ -185,5 +193,53 @@ describe.skipIf(!hasChromium)(`the row under the pointer${chromiumSuffix}`, () =
     const { server, page } = await openWith(['m']);
     await buttonOf(page, 'm').click({ clickCount: 3 });
     await eventually(async () => expect((await server.read('m')).value).toBe(4));
+  });
+
+  test.each(['#new button', '#prefix', '#order'])(
+    'stays in place if it is %s, while peers go away and the list is reloaded and stays sorted',
+    async (selector) => {
+      const { server, page } = await openWith(['m', 'n']);
+      await showPeers(page, 3);
+      await buttonOf(page, 'm').hover();
+      await server.increment('b');
+      await expectKeys(page, ['m', 'n', 'b']);
+      await page.locator(selector).hover();
+      const before = await page.locator(selector).boundingBox();
+      await expectKeys(page, ['b', 'm', 'n']);
+      await showPeers(page, 0);
+      await reconnect(page);
+      await server.increment('a');
+      await expectKeys(page, ['a', 'b', 'm', 'n']);
+      const after = await page.locator(selector).boundingBox();
+      expect(Math.abs(Number(after?.y) - Number(before?.y))).toBeLessThan(1);
+    },
+  );
+
+  test('is never a row of the previous order while the list loads, and typed amounts are kept', async () => {
+    const { server, page } = await openWith(['m', 'n']);
+    await server.increment('n');
+    await page.getByLabel('Amount to add to m').fill('25');
+    const { answered, release } = await holdResponses(page, LISTS);
+    await page.locator('#order').selectOption('value');
+    await answered;
+    expect(await page.locator('td button:visible').count()).toBe(0);
+    release();
+    await expectKeys(page, ['n', 'm']);
+    expect(await page.getByLabel('Amount to add to m').inputValue()).toBe('25');
+  });
+
+  test('keeps the order by value between two slow taps, and not for longer', async () => {
+    const { server, page } = await openWith(['m', 'n'], { ...PHONE, hasTouch: true, isMobile: true });
+    await server.increment('n');
+    await page.locator('#order').selectOption('value');
+    await expectKeys(page, ['n', 'm']);
+    await page.getByLabel('Amount to add to m').fill('76');
+    await pauseClock(page);
+    await page.getByLabel('Add 76 to m').tap();
+    await page.locator('td button[aria-busy=false]').waitFor();
+    await page.clock.runFor(1900);
+    expect(await page.locator('.key').allTextContents()).toEqual(['n', 'm']);
+    await page.clock.resume();
+    await expectKeys(page, ['m', 'n']);
   });
 });

@@ -66,7 +66,7 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     await page.getByText('may or may not have worked').waitFor();
     const endOfText = `(() => {
       const range = document.createRange();
-      range.selectNodeContents(document.querySelector('#new-error'));
+      range.selectNodeContents(document.querySelector('#unknown .error'));
       return range.getBoundingClientRect().right;
     })()`;
     expect(await page.evaluate(endOfText)).toBeLessThanOrEqual(320);

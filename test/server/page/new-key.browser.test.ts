@@ -146,9 +146,38 @@ describe.skipIf(!hasChromium)(`the form for a new key${chromiumSuffix}`, () => {
   test('keeps its button on the screen of a phone after an increment of a long key', async () => {
     const { page } = await open([], PHONE);
     await addToNewKey(page, 'k'.repeat(200));
-    await page.locator('#new-done').waitFor();
+    await settled(page);
     const button = await page.locator('#new button').boundingBox();
     expect(Number(button?.x) + Number(button?.width)).toBeLessThanOrEqual(320);
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(320);
+  });
+
+  test('says what it is adding until the response arrives, also while the user types', async () => {
+    const { page } = await open();
+    const { release } = await holdResponses(page, INCREMENTS);
+    await addToNewKey(page, 'x', '2');
+    await page.locator('#new-key').fill('y');
+    expect(await page.locator('#new-done').textContent()).toBe('Adding 2 to “x”…');
+    release();
+    await settled(page);
+    expect(await page.locator('#new-done').textContent()).toBe('Added 2 to “x”.');
+  });
+
+  test('shows the refusals of two overlapping increments, and puts only the later one back', async () => {
+    const { server, page } = await open(['--max-counters', '1']);
+    await server.increment('first');
+    const refusalOf = (what: string): string =>
+      `Could not add ${what}, because the server had reached --max-counters.`;
+    const earlier = await holdResponses(page, INCREMENTS);
+    await addToNewKey(page, 'a', '2');
+    await earlier.answered;
+    const later = await holdResponses(page, INCREMENTS);
+    await addToNewKey(page, 'b', '3');
+    earlier.release();
+    await expectErrors(page, [refusalOf('2 to “a”')]);
+    expect(await fieldsOf(page)).toEqual(['', '']);
+    later.release();
+    await expectErrors(page, [refusalOf('2 to “a”'), refusalOf('3 to “b”')]);
+    expect(await fieldsOf(page)).toEqual(['b', '3']);
   });
 });

@@ -39,6 +39,10 @@ export async function addToNewKey(page: Page, key: string, amount = ''): Promise
   await page.locator('#new button').click();
 }
 
+/** Stops the page's clock, so that a busy machine does not make the user slow. */
+export const pauseClock = async (page: Page): Promise<void> =>
+  page.clock.pauseAt((await page.evaluate<number>('Date.now()')) + 10_000);
+
 /** Waits until the list shows exactly these keys, in this order. */
 export const expectKeys = (page: Page, keys: readonly string[]): Promise<void> =>
   eventually(async () => expect(await page.locator('.key:visible').allTextContents()).toEqual(keys));

@@ -25,7 +25,7 @@ const NEXT_TOKEN = 'the-token-after-a-reload';
 const RESTRICTED = 'only-likes';
 const KEYS = ['likes/tea', 'orders/tea'];
 const NOT_ACCEPTED = 'The server did not accept the token.';
-const NOT_LISTED = 'This token may not list these keys.';
+const NOT_LISTED = 'This token may not list these keys. Filter by a prefix that it may read, if it has one,';
 
 const bearer = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
 
@@ -114,7 +114,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
       await enter(page, wrong);
       await expectErrors(page, [
         NOT_ACCEPTED,
-        'Could not add 1 to “likes/tea”, because that requires a valid token.',
+        'Could not add 1 to “likes/tea”, because the server required a valid token.',
       ]);
       await page.reload();
       await expectErrors(page, [NOT_ACCEPTED]);
@@ -232,7 +232,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
       await expectKeys(page, []);
       expect(await page.locator('#shown').textContent()).toBe('');
       await addToNewKey(page, 'orders/tea');
-      await expectErrors(page, ['Could not add 1 to “orders/tea”, because the token does not permit it.']);
+      await expectErrors(page, ['Could not add 1 to “orders/tea”, because the token did not permit it.']);
       expect(await valueOf('orders/tea')).toBe(1);
 
       await page.locator('#prefix').fill('');
@@ -267,7 +267,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
       { times: 1 },
     );
     await addToNewKey(page, 'likes/tea');
-    await page.locator('#new-done').waitFor();
+    await page.getByText('Added 1 to “likes/tea”.').waitFor();
     expect(await valueOf('likes/tea')).toBe(2);
   });
 
@@ -315,16 +315,97 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     expect(await page.evaluate('document.activeElement.ariaLabel')).toBe('Amount to add to likes/tea');
   });
 
-  test('has a form that does not pass the second half of a double click on to a row', async () => {
-    const { page } = await open(['--public'], PHONE);
-    await page.evaluate(`sessionStorage.setItem('token', '${TOKEN}')`);
-    await page.reload();
-    await page.getByRole('button', { name: 'Change token' }).click();
-    await page.getByRole('button', { name: 'Cancel' }).click();
+  /** Opens the form over a long list, and points at a place where the form covers a row's button. */
+  async function pointAtCoveredButton() {
+    const { server, page } = await open(['--public'], PHONE);
+    for (let n = 10; n < 30; n++) await server.increment(`z${n}`, 1, bearer(TOKEN));
+    await page.locator('.key[title=z29]').waitFor({ state: 'attached' });
+    await addInRow(page, 'orders/tea');
+    await page.locator('#token:focus').waitFor();
+    await page.mouse.move(0, 0);
     const button = page.getByLabel('Add 1 to likes/tea');
-    await button.hover();
+    const field = await page.locator('#token').boundingBox();
+    await page.evaluate(`scrollBy(0, ${Number((await button.boundingBox())?.y) - Number(field?.y)})`);
+    const box = await button.boundingBox();
+    const [x, y] = [Number(box?.x) + 10, Number(box?.y) + 15];
+    await page.mouse.move(x, y);
+    expect(await page.evaluate(`document.elementFromPoint(${x}, ${y}).id`)).toBe('token');
+    return { page, button, x, y };
+  }
+
+  async function enterWithKeyboard(page: Page, token: string): Promise<void> {
+    await page.locator('#token').fill(token);
+    await page.keyboard.press('Enter');
+    await page.locator('#unlock').waitFor({ state: 'hidden' });
+  }
+
+  test('has a form that does not pass the second half of a double click on to a row', async () => {
+    const { page, button, x, y } = await pointAtCoveredButton();
+    await page.mouse.click(x, y);
+    await enterWithKeyboard(page, TOKEN);
+    await page.mouse.move(x + 20, y);
     await page.mouse.down({ clickCount: 2 });
     await page.mouse.up({ clickCount: 2 });
     expect(await button.getAttribute('aria-busy')).toBeNull();
+  });
+
+  test('has a form that does not pass a click on to a row if it closes under the pointer', async () => {
+    const { page, button, x, y } = await pointAtCoveredButton();
+    await enterWithKeyboard(page, TOKEN);
+    await page.mouse.click(x + 2, y);
+    expect(await page.locator('td button[aria-busy]').count()).toBe(1);
+    await page.mouse.click(x + 2, y);
+    expect(await button.getAttribute('aria-busy')).not.toBeNull();
+  });
+
+  test('has a form that floats above the page, and moves nothing when it opens or closes', async () => {
+    const { page } = await open(['--public']);
+    await expectWorking(page);
+    await page.getByText('no peers').waitFor();
+    const places = () => Promise.all(['h1', '#new button'].map((each) => page.locator(each).boundingBox()));
+    const before = await places();
+    await addToNewKey(page, 'mine', '100');
+    await page.locator('#token:focus').waitFor();
+    expect(await places()).toEqual(before);
+    await enterWithKeyboard(page, TOKEN);
+    expect(await places()).toEqual(before);
+  });
+
+  test('that unlocks the page again brings back the scroll position', async () => {
+    const { server, page, rotate } = await open();
+    for (let n = 10; n < 60; n++) await server.increment(`z${n}`, 1, bearer(TOKEN));
+    await enter(page, TOKEN);
+    await page.locator('.key[title=z59]').waitFor({ state: 'attached' });
+    await page.evaluate('scrollTo(0, 800)');
+    await rotate();
+    await expectErrors(page, [NOT_ACCEPTED]);
+    await enterWithKeyboard(page, NEXT_TOKEN);
+    expect(await page.evaluate('scrollY')).toBe(800);
+  });
+
+  test('with a limit is refused with that limit if the amount is too large', async () => {
+    const { page } = await open();
+    await enter(page, RESTRICTED);
+    await addToNewKey(page, 'likes/tea', '9');
+    await expectErrors(page, [
+      'Could not add 9 to “likes/tea”, because the token permitted at most 1 at a time.',
+    ]);
+  });
+
+  test.each([
+    ['private', []],
+    ['public', ['--public']],
+  ])('that worked on a %s server comes back if the user cancels after a typing error', async (_, args) => {
+    const { page, valueOf } = await open(args);
+    await page.evaluate(`sessionStorage.setItem('token', '${TOKEN}')`);
+    await page.reload();
+    await addInRow(page, 'likes/tea');
+    await page.locator('td button[aria-busy=false]').waitFor();
+    await replaceToken(page, 'a-typo');
+    await expectErrors(page, [NOT_ACCEPTED]);
+    await page.getByRole('button', { name: 'Cancel' }).click();
+    await expectWorking(page);
+    await addInRow(page, 'likes/tea');
+    await eventually(async () => expect(await valueOf('likes/tea')).toBe(3));
   });
 });
