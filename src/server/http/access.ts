@@ -1,9 +1,10 @@
 /**
  * Access control: checks a request's token, `Host` header and origin.
  *
- * If the server has a token, writing requires a token, and without `--public` so does reading. Without a token, the server refuses what a proxy has forwarded, and only clients on this machine may change the cluster or download a backup. A server on a loopback address refuses unknown
- * host names, to prevent DNS rebinding. Web pages of other origins may only use the server if `--allow-origin` lists
- * them.
+ * If the server has a token, writing requires a token, and without `--public` so does reading. A server with neither a
+ * token nor `--insecure` refuses what a proxy has forwarded, and only clients on this machine may change its cluster or
+ * download a backup. A server on a loopback address refuses unknown host names, to prevent DNS rebinding. Web pages of
+ * other origins may only use the server if `--allow-origin` lists them.
  */
 import type { IncomingMessage } from 'node:http';
 import { isLoopback } from '../cluster/address.ts';

@@ -2,8 +2,8 @@
  * Serves HTTP: checks every request and passes it to its route.
  *
  * The server listens before there is a store, and until then responds that it is starting. Every request passes the
- * same checks in the same order: syntax, `Host` header, forwarding headers, path, method, origin, token and local address. Every error
- * response has the same format. When the server stops, it first finishes the pending requests.
+ * same checks in the same order: syntax, `Host` header, forwarding headers, path, method, origin, token and local
+ * address. Every error response has the same format. When the server stops, it first finishes the pending requests.
  */
 import {
   createServer,
@@ -39,7 +39,7 @@ import { peer } from './cluster-routes.ts';
 import { Connections } from './connections.ts';
 import { OVERLOADED } from './errors.ts';
 import type { Metrics } from './metrics.ts';
-import { UnknownParameterError } from './query.ts';
+import { RefusalWarnings } from './refusal-warnings.ts';
 import { errorReply, jsonReply, type Reply } from './reply.ts';
 import type { Context, Exchange, Route } from './route.ts';
 import { routeOf } from './routes.ts';
@@ -112,9 +112,6 @@ const NO_TUNNEL = new ApiError('method_not_allowed', 'this is not a proxy: CONNE
   allow: 'GET, HEAD, POST',
 });
 
-/** Anybody who may increment can cause a warning about an unknown parameter, so it must not be able to fill the log. */
-const WARNING_INTERVAL_MS = 3_600_000;
-
 function refuse(code: ErrorCode, reason: string): never {
   throw new ApiError(code, reason);
 }
@@ -134,12 +131,11 @@ export class HttpServer {
   readonly #connections: Connections;
   readonly #turns: Turns;
   readonly #transfers: Transfers;
+  readonly #refusalWarnings: RefusalWarnings;
   readonly #context: Context;
   /** Undefined while the server starts. */
   #served: Served | undefined;
   #isStopping = false;
-  /** The time of the last warning about an unknown parameter. */
-  #warnedMs = -Infinity;
   /** Whether other machines can reach the server. This is only known once it listens, because `--host` can be a name. */
   #isReachable = false;
 
@@ -150,6 +146,7 @@ export class HttpServer {
     this.#transfers = new Transfers(options.clock, this.#boundary, options.maxTransferBytes);
     this.#connections = new Connections(this.#boundary, this.#transfers);
     this.#turns = new Turns(options.clock, options.afterThisTurn);
+    this.#refusalWarnings = new RefusalWarnings(options.clock, options.warn);
     const settings = {
       maxHeaderSize: MAX_HEAD_BYTES,
       headersTimeout: timeouts.headMs,
@@ -311,7 +308,7 @@ export class HttpServer {
     try {
       reply = await this.#answer(request, response, target, found);
     } catch (error) {
-      if (error instanceof UnknownParameterError) this.#warnOf(error);
+      this.#refusalWarnings.note(error);
       reply = this.#replyTo(error, request);
     }
     // A view counts although its method is GET.
@@ -375,14 +372,6 @@ export class HttpServer {
     // Node reports a write after the end of a response as an event, which would end the process without a listener.
     response.on('error', (error) => this.#boundary.fail(socket, error));
     return response.writeHead(200, headers);
-  }
-
-  /** Logs that increments are being refused, because the sender of a beacon never sees the response. */
-  #warnOf({ message }: UnknownParameterError): void {
-    const { clock, warn } = this.#options;
-    if (clock.nowMs() - this.#warnedMs < WARNING_INTERVAL_MS) return;
-    this.#warnedMs = clock.nowMs();
-    warn(`increments are being refused: ${message}. This warning appears at most once an hour`);
   }
 
   #replyTo(error: unknown, request: IncomingMessage): Reply | undefined {

@@ -6,7 +6,7 @@
  * A client that reconnects sends its last id, and resumes from there. If it has missed too much, it gets a `reset`
  * event instead, and must list the counters again.
  *
- * Positions count the changes of all counters. So a client that may only read some counters gets no ids, and cannot
+ * Positions count the changes of all counters. So a client with a restricted token gets no ids, and cannot
  * probe the position with an id of its own either. It gets a `reset` at every connection.
  *
  * Changes are sent in rounds, called ticks. The work per tick and the data buffered for a slow client are both limited.

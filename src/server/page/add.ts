@@ -65,7 +65,7 @@ export async function add(key: string, { amount: field, button, errors }: AddFor
     if (isOutdated()) {
       errors.append(errorLine(`Could not add ${what}. Try again.`));
     } else {
-      const line = errorLine(`Could not add ${what}, because ${reasonOf(error)}.`);
+      const line = errorLine(`Could not add ${what}, because ${reasonOf(error, amount)}.`);
       errors.append(line);
       refusals.set(line, isOutdated);
     }

@@ -4,7 +4,6 @@
  * The reasons are in the past tense, so that a message about an attempt stays true when the server has recovered.
  */
 import { ApiError } from './api.ts';
-import { formatCount } from './format.ts';
 
 const BUSY = 'the server was busy';
 const INVALID_NAME = 'keys are limited to 256 bytes, without control characters';
@@ -27,13 +26,11 @@ const REASONS: Readonly<Record<string, string>> = {
   unknown_outcome: "the server's storage failed",
 };
 
-/** Finds a token's limit in the server's message. An amount above the limit has no error code of its own. */
-const AMOUNT_LIMIT = / by more than (\d+) at a time$/;
-
-/** Returns a clause that can follow "because". */
-export function reasonOf(error: unknown): string {
+/** Returns a clause that can follow "because". `amount` is that of the refused increment, if the request was one. */
+export function reasonOf(error: unknown, amount = 1): string {
   if (!(error instanceof ApiError)) return 'the server did not answer';
-  const [, limit] = AMOUNT_LIMIT.exec(error.message) ?? [];
-  if (limit !== undefined) return `the token permitted at most ${formatCount(Number(limit))} at a time`;
+  // A token can limit amounts, and the error code does not say whether that limit was the cause.
+  if (error.code === 'forbidden' && amount > 1)
+    return 'the token did not permit this key, or an amount this large';
   return REASONS[error.code ?? ''] ?? `the server answered with error ${error.status}`;
 }

@@ -383,12 +383,12 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     expect(await page.evaluate('scrollY')).toBe(800);
   });
 
-  test('with a limit is refused with that limit if the amount is too large', async () => {
+  test('with a limit gets a refusal that names the amount as a possible cause', async () => {
     const { page } = await open();
     await enter(page, RESTRICTED);
     await addToNewKey(page, 'likes/tea', '9');
     await expectErrors(page, [
-      'Could not add 9 to “likes/tea”, because the token permitted at most 1 at a time.',
+      'Could not add 9 to “likes/tea”, because the token did not permit this key, or an amount this large.',
     ]);
   });
 

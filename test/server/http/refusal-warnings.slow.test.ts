@@ -1,4 +1,4 @@
-/** Tests the warning about increments that are refused for an unknown query parameter. */
+/** Tests the warnings about refusals that the sender of a beacon never sees. */
 import { expect, test } from 'vitest';
 import { systemClock } from '../../../src/common/runtime/system.ts';
 import { exchange, requestText } from '../../support/http/connection.ts';
@@ -31,4 +31,12 @@ test('callers can cause one short warning an hour, however many and long their p
   skippedMs = 3_600_000;
   await send('POST', '/increment?late=1');
   expect(warnings).toEqual([expect.stringMatching(/^.{1,400}$/), expect.stringContaining("'late'")]);
+});
+
+test('a server without a token logs once that it refuses forwarded requests, and still logs an unknown parameter', async () => {
+  const server = await startServer();
+  for (let n = 0; n < 3; n++) await server.post('/counter/incr/k', {}, { 'x-forwarded-for': '192.0.2.7' });
+  await server.post('/counter/incr/k?qty=2');
+  await server.until(() => server.stderr.includes("'qty'"));
+  expect(server.lines.filter((line) => line.includes('a proxy has forwarded'))).toHaveLength(1);
 });
