@@ -97,7 +97,7 @@ test('a copy that has to take a new replica id in a merge keeps its source, and 
 test('the refusal names the counter and the node id, the case in which to leave out the source, and the steps for two disks', async () => {
   const [a, b] = [await storeWith({ k: 5 }), await storeWith({ k: 3 })];
   expect(await refusalOf(a, await stateOf(b))).toMatch(
-    /"k" as node-1.* copy or a restored backup, leave out "source".* own node id .*backups\.md#two-disks/,
+    /"k" as node-1.* copy or a restored backup, leave out "source".* own node id.*backups\.md#two-disks/,
   );
 });
 
