@@ -45,6 +45,11 @@ export class Aim {
     return this.#form?.matches(ROW_FORM) ? this.#form : undefined;
   }
 
+  /** Stops holding a row, because the user has asked for another list. */
+  releaseRow(): void {
+    if (this.rowForm !== undefined) this.#end();
+  }
+
   /**
    * Sets the margin of the body back to 0, and holds the form at its new position.
    *
@@ -67,8 +72,10 @@ export class Aim {
     }
     this.#aimAt(form);
     this.#top = this.#measure() ?? 0;
-    // The browser must not scroll by itself, neither to compensate for a change nor because the page gets shorter.
-    root.style.cssText = `overflow-anchor:none;min-height:${root.scrollHeight}px`;
+    // The browser must not scroll by itself, neither to compensate for a change nor because the page gets shorter. But a
+    // filter may shorten the page at once, or the page would jump later, just as the pointer reaches a row.
+    const minHeight = this.rowForm === undefined ? 0 : root.scrollHeight;
+    root.style.cssText = `overflow-anchor:none;min-height:${minHeight}px`;
     this.#mutations.observe(body, { subtree: true, childList: true, attributes: true });
     this.#resizes.observe(body);
   }

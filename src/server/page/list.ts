@@ -97,6 +97,7 @@ export class CounterList {
    * list keeps its trend and its typed amount.
    */
   select(prefix: string, order: Order): void {
+    this.#aim.releaseRow();
     this.#end = undefined;
     this.#wanted = PAGE_SIZE;
     this.#prefix = prefix;
@@ -275,10 +276,13 @@ export class CounterList {
     const hasFailed = this.#failure !== undefined;
     const isFiltered = this.#prefix !== '';
     const isKnownEmpty = size === 0 && this.#end === null && !hasFailed;
-    table.hidden = size === 0;
+    const isLoading = this.#end === undefined && !hasFailed;
+    // The old rows keep their space until the new list arrives, so that a scrolled page does not jump to its top.
+    table.hidden = (isLoading ? this.#rows.size : size) === 0;
+    table.classList.toggle('loading', isLoading);
     emptyHint.hidden = !isKnownEmpty || isFiltered;
     const none = isKnownEmpty && isFiltered ? 'No key begins with this prefix.' : '';
-    if (this.#end === undefined && !hasFailed) extent.textContent = 'Loading…';
+    if (isLoading) extent.textContent = 'Loading…';
     else extent.textContent = size > 0 ? `${size} shown` : none;
     more.hidden = !this.#end || (this.#order === 'value' && this.#wanted >= MAX_LARGEST);
     restriction.hidden = !this.isForbidden;

@@ -37,11 +37,8 @@ let typing: ReturnType<typeof setTimeout> | undefined;
 byId('example-url', HTMLElement).textContent = urlOf('counter/incr/likes');
 byId('more', HTMLButtonElement).addEventListener('click', () => list.showMore());
 setUpNewKey(addAndList);
-prefix.addEventListener('input', () => {
-  clearTimeout(typing);
-  typing = setTimeout(select, TYPING_MS);
-});
-order.addEventListener('change', select);
+prefix.addEventListener('input', () => select(TYPING_MS));
+order.addEventListener('change', () => select(0));
 setUpTokenForm();
 onTokenState(followToken);
 document.addEventListener('submit', (event) => event.preventDefault());
@@ -111,9 +108,12 @@ function showConnection(): void {
   showState(watch.isOpen, !tokenState().isLocked && !list.isForbidden);
 }
 
-function select(): void {
+/** Hides the old rows at once, so that the user cannot begin to type into one, and loads the new list after a delay. */
+function select(delayMs: number): void {
   list.select(prefix.value, order.value === 'value' ? 'value' : 'key');
-  watch.open(list.prefix);
+  watch.close();
+  clearTimeout(typing);
+  typing = setTimeout(followVisibility, delayMs);
 }
 
 /** Increments a counter and makes sure that the list shows the change. */

@@ -215,6 +215,32 @@ describe.skipIf(!hasChromium)(`the row or field under the pointer${chromiumSuffi
     },
   );
 
+  test('does not move when the pointer arrives from a filter that has shortened a scrolled page', async () => {
+    const { page } = await openWith([...numbered('k', 90), 'likes']);
+    await page.evaluate('scrollTo(0, 45)');
+    await page.locator('#prefix').click();
+    await page.keyboard.type('likes');
+    await expectKeys(page, ['likes']);
+    await nextFrame(page);
+    const before = await buttonOf(page, 'likes').boundingBox();
+    await pauseClock(page);
+    await page.mouse.move(0, 0);
+    await page.clock.runFor(1000);
+    expect(await buttonOf(page, 'likes').boundingBox()).toEqual(before);
+  });
+
+  test('is hidden at the first key in the filter, and a scrolled page keeps its position while the list loads', async () => {
+    const { page } = await openWith(numbered('k', 90));
+    await page.locator('#prefix').focus();
+    await page.evaluate('scrollTo(0, 45)');
+    await pauseClock(page);
+    await page.keyboard.type('k');
+    expect(await page.locator('td button:visible').count()).toBe(0);
+    await page.clock.resume();
+    await buttonOf(page, 'k100').waitFor();
+    expect(await page.evaluate('scrollY')).toBe(45);
+  });
+
   test('is never a row of the previous order while the list loads, and typed amounts are kept', async () => {
     const { server, page } = await openWith(['m', 'n']);
     await server.increment('n');
