@@ -6,7 +6,7 @@
  */
 import { UNDONE } from '../common/crdt/undone.ts';
 import type { CallOptions, IncrementOptions } from './call-options.ts';
-import { FORMER_TIMEOUT_MS } from './reader.ts';
+import { ADDITIONAL_READ_MS } from './reader.ts';
 
 /** What a balance needs of a `CounterClient`. */
 interface Client {
@@ -19,11 +19,11 @@ export class Balance {
   readonly #client: Client;
   readonly #key: string;
   readonly #undone: string;
-  readonly #hasFormerServer: () => boolean;
+  readonly #isFirstAhead: () => boolean;
 
-  /** `hasFormerServer` says whether the client's latest calls can be spread over two servers (see pool.ts). */
-  constructor(client: Client, key: string, hasFormerServer: () => boolean) {
-    this.#hasFormerServer = hasFormerServer;
+  /** `isFirstAhead` says whether the client's latest calls can be spread over two servers (see pool.ts). */
+  constructor(client: Client, key: string, isFirstAhead: () => boolean) {
+    this.#isFirstAhead = isFirstAhead;
     this.#client = client;
     this.#key = key;
     this.#undone = key + UNDONE;
@@ -57,9 +57,9 @@ export class Balance {
   /** Increments one of the two counters, and resolves with a value that includes the client's earlier calls. */
   async #add(key: string, amount: number, options: IncrementOptions): Promise<number> {
     const value = await this.#client.increment(key, amount, options);
-    if (!this.#hasFormerServer()) return value;
+    if (!this.#isFirstAhead()) return value;
     // The increment has counted, so the call must not reject if this read fails.
-    const timeoutMs = Math.min(FORMER_TIMEOUT_MS, options.timeoutMs ?? Infinity);
+    const timeoutMs = Math.min(ADDITIONAL_READ_MS, options.timeoutMs ?? Infinity);
     return Math.max(value, await this.#client.read(key, { ...options, timeoutMs }).catch(() => 0));
   }
 }

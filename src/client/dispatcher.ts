@@ -7,9 +7,10 @@
  *
  * 1. An ordinary call goes to the usual server (see pool.ts), or to any other healthy server.
  * 2. A call with the caller's own idempotency key only goes to the first server, and waits for it.
- * 3. A call with `once` goes to the first server, unless that server fails a request that began *after* the call was
- *    made. An earlier failure proves nothing, because the server may have restarted since. The call then becomes an
- *    ordinary call, because likes must keep counting.
+ * 3. A call with `once` goes to the first server, unless two things happen *after* the call was made: another server
+ *    passes a health check, and the first server then fails one. The call then becomes an ordinary call, because likes
+ *    must keep counting. Earlier results prove nothing: the first server may have restarted since, and the client may
+ *    have gone offline, which makes a healthy server fail its check too.
  *
  * Servers on etcd share their visitors and keys, so all calls are ordinary calls there. Each kind of call has its own
  * queue, and the queues take turns, so a call that waits for the first server holds up no other kind.
@@ -32,11 +33,7 @@ const MAX_BATCHES = 4;
  * to split and resend a rejected batch, so small batches limit how many increments one rejection takes with it.
  */
 const LAST_BATCHES = 8;
-/**
- * The share of its timeout for which a call with `once` waits for a health check. The call may have to wait for an
- * earlier check too, and then still needs time to count at another server.
- */
-const CHECK_SHARE = 1 / 3;
+const ADVICE = 'put another server first in the endpoints of all clients';
 
 /** What the dispatcher needs of the `Sender`. */
 interface Delivery {
@@ -65,8 +62,9 @@ export class Dispatcher {
   constructor(pool: Pool, delivery: Delivery) {
     this.#pool = pool;
     this.#delivery = delivery;
-    this.#checks = new HealthChecks(pool, delivery.finished, (checked) => {
+    this.#checks = new HealthChecks(pool, delivery.finished, (checked, hasPassed) => {
       if (checked === pool.first) this.#rejectIfFirstRefuses();
+      else if (hasPassed === true && this.#needsFailoverCheck) void this.#failOverIfFirstIsDown();
       this.dispatch();
     });
   }
@@ -76,13 +74,19 @@ export class Dispatcher {
     return this.#queues.every(({ isEmpty }) => isEmpty);
   }
 
+  /** Whether calls with `once` wait for the first server, and no running check of that server will decide about them. */
+  get #needsFailoverCheck(): boolean {
+    const { first, isShared } = this.#pool;
+    return isShared !== true && !first.isReady && !this.#withOnce.isEmpty && !this.#isCheckingFirst;
+  }
+
   add(key: string, call: Call, once: string | undefined): void {
     this.#queueFor(call.idempotencyKey, once).add(key, call, once);
   }
 
   /**
-   * Queues entries that have not counted, as a batch of their own. `isFirstDown` says that the first server has just
-   * failed to take them, so that calls with `once` need no health check to fail over.
+   * Queues entries that have not counted, as a batch of their own. `isFirstDown` says that the first server is known to
+   * be down, so that calls with `once` fail over.
    */
   requeue(group: Entry[], isFirstDown = false): void {
     const [{ calls, once } = entryOf('')] = group;
@@ -98,6 +102,14 @@ export class Dispatcher {
   obstacleTo(call: Call, key: string): CounterError | undefined {
     const { first, inTurn } = this.#pool;
     return (this.#held.get(key) ?? (call.idempotencyKey === undefined ? inTurn[0] : first))?.error;
+  }
+
+  /** Returns a sentence to append to the error of a call that has waited for the first server in vain, or else `''`. */
+  adviceFor({ idempotencyKey }: Call): string {
+    const { endpoints, first, isShared } = this.#pool;
+    if (idempotencyKey === undefined || isShared !== false || first.isReady || endpoints.length === 1)
+      return '';
+    return `. Calls with idempotencyKey only go to the first endpoint: if ${first.url} has been removed, ${ADVICE}`;
   }
 
   /** Holds further calls for these counters, which a server has refused with `error`, until they are released. */
@@ -144,16 +156,20 @@ export class Dispatcher {
 
   #healthyServerFor(queue: Queue): Endpoint | undefined {
     const { first } = this.#pool;
-    if (!this.#needsFirst(queue)) return this.#pool.choose();
+    // Every kind of call chooses the usual server. Otherwise, a client that begins with a like would find a distant first
+    // server ready by the time of its first ordinary call, and would stay there.
+    const usual = this.#pool.choose();
+    if (!this.#needsFirst(queue)) return usual;
     return first.isReady ? first : undefined;
   }
 
-  /** There is no time for a health check when the page is left, so what the client knows of the first server decides. */
+  /** There is no time for a health check when the page is left, so what the client knows of the servers decides. */
   #lastServerFor(queue: Queue): Endpoint | undefined {
     const { first } = this.#pool;
+    const usual = this.#pool.choose();
+    if (!this.#needsFirst(queue)) return usual ?? this.#pool.inTurn[0];
     const mayFailOver = queue !== this.#withOwnKey && (first.failures > 0 || first.isSilent);
-    if (this.#needsFirst(queue) && !mayFailOver) return first;
-    return this.#pool.choose() ?? this.#pool.inTurn[0];
+    return mayFailOver ? (usual ?? first) : first;
   }
 
   /** Sends one batch of at most `most` entries from each queue in turn, until no queue has both calls and a server. */
@@ -193,22 +209,17 @@ export class Dispatcher {
       for (const queue of this.#queues) this.#rejectAll(queue, first.error);
       return;
     }
-    if (isShared !== true && !first.isReady) {
-      if (!this.#withOnce.isEmpty && !this.#isCheckingFirst) void this.#failOverIfFirstIsDown();
-      if (!this.#withOwnKey.isEmpty) this.#checks.checkDue([first]);
-    }
+    if (this.#needsFailoverCheck) this.#checks.checkDue(endpoints);
+    if (isShared !== true && !first.isReady && !this.#withOwnKey.isEmpty) this.#checks.checkDue([first]);
     // Until a server has answered, any server may show that all of them are on etcd.
     if (!isAnyReady && (isShared !== false || !this.#ordinary.isEmpty)) this.#checks.checkDue(endpoints);
   }
 
-  /** Checks the first server on behalf of the calls with `once` that have been made so far. */
+  /** Checks the first server on behalf of the queued calls with `once`, right after another server has answered. */
   async #failOverIfFirstIsDown(): Promise<void> {
     this.#isCheckingFirst = true;
-    let timeoutMs = Infinity;
-    for (const { calls } of this.#withOnce.entries)
-      for (const call of calls) timeoutMs = Math.min(timeoutMs, call.timeoutMs);
     for (const group of this.#withOnce.takeAll()) this.#beforeCheck.addGroup(group);
-    await this.#checks.checkFirst(timeoutMs * CHECK_SHARE);
+    await this.#checks.checkFirst();
     for (const group of this.#beforeCheck.takeAll()) this.requeue(group, !this.#pool.first.isReady);
     this.#isCheckingFirst = false;
     this.dispatch();
@@ -218,7 +229,7 @@ export class Dispatcher {
   #rejectIfFirstRefuses(): void {
     const { first, isShared } = this.#pool;
     if (first.isRemoved) {
-      const text = `calls with idempotencyKey only go to the first endpoint, but ${first.url} is no longer part of its cluster: put another server first in the endpoints of all clients`;
+      const text = `calls with idempotencyKey only go to the first endpoint, but ${first.url} is no longer part of its cluster: ${ADVICE}`;
       this.#rejectAll(this.#withOwnKey, new CounterError('removed', text));
     } else if (first.isRefusing && first.error !== undefined && isShared === false) {
       this.#rejectAll(this.#withOwnKey, first.error);

@@ -7,27 +7,29 @@ const FIRST_SERVER_MS = 2000;
 /** Replaces `FIRST_SERVER_MS` while the first server keeps hanging, so that it does not slow down every like as much. */
 const SILENT_FIRST_SERVER_MS = 250;
 
+/** Called with the server and the result after each check, and without arguments when a backoff has ended. */
+type OnChange = (checked?: Endpoint, hasPassed?: boolean) => void;
+
 export class HealthChecks {
   readonly #pool: Pool;
   readonly #finished: AbortSignal;
-  readonly #onChange: (checked?: Endpoint) => void;
+  readonly #onChange: OnChange;
   /** When the earliest backoff ends for which a timer is running. */
   #backoffEndMs = Infinity;
 
-  /** `onChange` is called with the server after each check, and without a server when a backoff has ended. */
-  constructor(pool: Pool, finished: AbortSignal, onChange: (checked?: Endpoint) => void) {
+  constructor(pool: Pool, finished: AbortSignal, onChange: OnChange) {
     this.#pool = pool;
     this.#finished = finished;
     this.#onChange = onChange;
   }
 
-  /** Checks each of the servers whose backoff has ended, and sets a timer for the others. */
+  /** Checks each of the servers that is ready or whose backoff has ended, and sets a timer for the others. */
   checkDue(endpoints: readonly Endpoint[]): void {
     const nowMs = this.#pool.platform.nowMs();
     let endMs = Infinity;
     for (const endpoint of endpoints) {
       if (endpoint.isBeingChecked) continue;
-      if (endpoint.retryAtMs <= nowMs) void this.#check(endpoint);
+      if (endpoint.isReady || endpoint.retryAtMs <= nowMs) void this.#check(endpoint);
       else endMs = Math.min(endMs, endpoint.retryAtMs);
     }
     if (endMs >= this.#backoffEndMs) return;
@@ -40,11 +42,11 @@ export class HealthChecks {
 
   /**
    * Checks the first server at once, even during its backoff or another check. Resolves when that check has ended, or
-   * when the server has taken too long, which is after `mostMs` at the latest.
+   * when the server has taken too long.
    */
-  checkFirst(mostMs: number): Promise<void> {
+  checkFirst(): Promise<void> {
     const { first, platform } = this.#pool;
-    const waitMs = Math.min(mostMs, first.isSilent ? SILENT_FIRST_SERVER_MS : FIRST_SERVER_MS);
+    const waitMs = first.isSilent ? SILENT_FIRST_SERVER_MS : FIRST_SERVER_MS;
     return new Promise((resolve) => {
       const cancel = platform.after(waitMs, () => {
         first.isSilent = !first.isReady;
@@ -60,7 +62,7 @@ export class HealthChecks {
   }
 
   async #check(endpoint: Endpoint, timeoutMs?: number): Promise<void> {
-    await endpoint.check(this.#finished, timeoutMs);
-    this.#onChange(endpoint);
+    const hasPassed = await endpoint.check(this.#finished, timeoutMs);
+    this.#onChange(endpoint, hasPassed);
   }
 }

@@ -6,15 +6,15 @@
  */
 import { keyFrom } from './batch.ts';
 import { CounterError } from './counter-error.ts';
-import { type Endpoint, NOT_FROM_A_SERVER, retryDelayMs } from './endpoint.ts';
+import { NOT_FROM_A_SERVER, retryDelayMs } from './endpoint.ts';
 import { type Counter, counterFrom, countersFrom, membersOf } from './json.ts';
 import { mergeResponses } from './merge-responses.ts';
 import type { Limits, Pool, ReadRoute } from './pool.ts';
 
 const MAX_ATTEMPTS = 8;
 const PAGE = 1000;
-/** How long a read waits for the former server (see pool.ts), without which it can still return a value. */
-export const FORMER_TIMEOUT_MS = 2000;
+/** How long a read waits for the first server if it only asks that server in addition (see pool.ts). */
+export const ADDITIONAL_READ_MS = 2000;
 
 /**
  * Sends a GET request to each server in turn until one answers, for up to MAX_ATTEMPTS rounds. Resolves with what
@@ -30,7 +30,7 @@ async function readJson<Result>(
 ): Promise<Result> {
   const { signal } = limits;
   const untilMs = pool.platform.nowMs() + pool.timeoutOf(limits);
-  const fromFormer = route.former && askFormer(pool, route.former, path, signal, untilMs);
+  const fromFirst = route.alsoAsksFirst === true ? askFirst(pool, path, signal, untilMs) : undefined;
   for (let attempt = 1; ; attempt++) {
     let retryAfterMs = 0;
     let cause: unknown;
@@ -40,8 +40,8 @@ async function readJson<Result>(
       const result = answer.is === 'done' ? extract(answer.json) : undefined;
       if (result !== undefined) {
         route.onAnswer?.(endpoint);
-        if (fromFormer === undefined) return result;
-        const json = await fromFormer;
+        if (fromFirst === undefined) return result;
+        const json = await fromFirst;
         signal?.throwIfAborted();
         return (
           (extract(json) === undefined ? undefined : extract(mergeResponses(answer.json, json))) ?? result
@@ -62,17 +62,16 @@ async function readJson<Result>(
   }
 }
 
-/** Resolves with the JSON of the former server's response, or with undefined if the request fails. */
-async function askFormer(
+/** Resolves with the JSON of the first server's response, or with undefined if the request fails. */
+async function askFirst(
   pool: Pool,
-  former: Endpoint,
   path: string,
   signal: AbortSignal | undefined,
   untilMs: number,
 ): Promise<unknown> {
-  const timeoutMs = Math.min(FORMER_TIMEOUT_MS, pool.shareMs(untilMs));
-  const { is, status, json } = await former.ask(path, { signal: signal ?? null }, timeoutMs);
-  if (status === 0 && signal?.aborted !== true) pool.forgetFormer();
+  const timeoutMs = Math.min(ADDITIONAL_READ_MS, pool.shareMs(untilMs));
+  const { is, status, json } = await pool.first.ask(path, { signal: signal ?? null }, timeoutMs);
+  if (status === 0 && signal?.aborted !== true) pool.stopAskingFirst();
   return is === 'done' ? json : undefined;
 }
 

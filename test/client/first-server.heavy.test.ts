@@ -13,6 +13,7 @@ type Step =
   | { readonly does: 'restart a client'; readonly client: number }
   | { readonly does: 'stop'; readonly server: number; readonly outage: Fate }
   | { readonly does: 'start'; readonly server: number }
+  | { readonly does: 'go offline'; readonly outage: Fate; readonly durationMs: number }
   | { readonly does: 'lose a response'; readonly server: number }
   | { readonly does: 'wait'; readonly durationMs: number };
 
@@ -78,12 +79,22 @@ async function run(settings: readonly FakeSettings[], delays: number[], steps: S
     for (const made of calls) if (made.outcome === undefined) made.hasMetOutage = true;
   }
 
+  /** Each client makes a call with `once` while it can reach no server. */
+  async function goOffline(outage: Fate, durationMs: number): Promise<void> {
+    await pass(1000);
+    for (const server of servers) server.outage = outage;
+    for (const client of senders.keys()) void call('once', client, client);
+    await pass(durationMs);
+    for (const server of servers) server.outage = undefined;
+  }
+
   for (const step of steps) {
     const server = ('server' in step ? servers[step.server] : undefined) ?? first;
     if (step.does === 'call') void call(step.kind, step.client, step.id);
     else if (step.does === 'restart a client') senders[step.client] = newSender();
     else if (step.does === 'stop') stop(server, step.outage);
     else if (step.does === 'start') server.outage = undefined;
+    else if (step.does === 'go offline') await goOffline(step.outage, step.durationMs);
     else if (step.does === 'lose a response') server.fates.push('no answer');
     else await pass(step.durationMs);
   }
@@ -110,6 +121,26 @@ test('in a cluster, no key counts twice, and a visitor only counts twice after a
         expect(totalOf(key)).toBeGreaterThanOrEqual(kind === 'plain' ? repeats.length : 1);
         expect(totalOf(key)).toBeLessThanOrEqual(most);
       }
+    },
+  );
+  await fc.assert(property, SETTINGS);
+});
+
+test('in a healthy cluster, no visitor counts twice because the clients were offline', async () => {
+  const anyOffline = fc.record({
+    does: fc.constant('go offline' as const),
+    outage: fc.constantFrom<Fate>('no connection', 'no request'),
+    durationMs: fc.constantFrom(30, 300, 3000),
+  });
+  const property = fc.asyncProperty(
+    anyDelays,
+    listOf(harmlessSteps),
+    anyOffline,
+    async (delays, steps, offline) => {
+      const { calls, servers, pass } = await run(CLUSTER, delays, [...steps, offline]);
+      await pass(60_000);
+      for (const { key } of calls.filter(({ kind }) => kind === 'once'))
+        expect(servers.map((server) => server.value(key))).toEqual([1, 0, 0]);
     },
   );
   await fc.assert(property, SETTINGS);

@@ -37,14 +37,18 @@ describe.each([ONCE, OWN_KEY, { ...ONCE, ...OWN_KEY }])('a call with %j', (optio
     },
   );
 
-  test('makes ordinary calls follow it to the first server once it has counted there', async () => {
-    const { clock, server, other, add } = cluster();
-    server.delayMs = 5;
-    await clock.run(add('b'));
-    await clock.run(add('a', 1, options));
-    await clock.run(add('b'));
-    expect([server.value('b'), other.value('b')]).toEqual([1, 1]);
-  });
+  test.each(['before', 'after'])(
+    'leaves ordinary calls at a nearer server, if the first of them is made %s it',
+    async (when) => {
+      const { clock, server, add, timed } = cluster();
+      server.delayMs = 120;
+      if (when === 'before') await clock.run(add('b'));
+      await clock.run(add('a', 1, options));
+      expect(await timed(add('c'))).toEqual([1, 1]);
+      server.outage = 'silence';
+      expect(await timed(add('c'))).toEqual([2, 1]);
+    },
+  );
 
   test('does not lead ordinary calls to a first server that has begun to hang', async () => {
     const { clock, server, add, pass, timed } = cluster();
@@ -80,42 +84,100 @@ describe.each([ONCE, OWN_KEY, { ...ONCE, ...OWN_KEY }])('a call with %j', (optio
 
 describe('a call with once', () => {
   test.each<Fate>(['no connection', 'no request', REMOVED, { status: 404 }])(
-    'fails over as soon as the first server has failed a health check with %j',
+    'fails over as soon as another server has passed a health check, and the first server has then failed one with %j',
     async (outage) => {
       const { server, other, add, timed } = cluster();
       server.outage = outage;
-      expect([await timed(add('a', 1, ONCE)), other.value('a')]).toEqual([[1, 2], 1]);
-    },
-  );
-
-  test.each<Fate>(['no connection', { status: 503, code: 'removed' }])(
-    'fails over if its request ends with %j, even if a proxy answers the health checks of the first server',
-    async (fate) => {
-      const { server, other, add, timed } = cluster();
-      server.fates = Array.from({ length: 100 }, () => fate);
       expect([await timed(add('a', 1, ONCE)), other.value('a')]).toEqual([[1, 3], 1]);
     },
   );
+
+  test('fails over if its request is refused with removed, even if a proxy answers the health checks of the first server', async () => {
+    const { server, other, add, timed } = cluster();
+    server.fates = Array.from({ length: 100 }, () => ({ status: 503, code: 'removed' }));
+    expect([await timed(add('a', 1, ONCE)), other.value('a')]).toEqual([[1, 3], 1]);
+  });
+
+  describe.each(OUTAGES)('during an outage of all servers (%j)', (outage) => {
+    test.each([
+      'is new',
+      'has only used the first server',
+      'has only used the other server',
+      'has used both servers',
+    ])('waits for the first server, with backoff, if the client %s', async (history) => {
+      const { clock, server, other, add, pass } = cluster();
+      server.delayMs = 20;
+      if (history === 'has only used the first server') other.outage = 'no connection';
+      if (history === 'has only used the other server') server.outage = 'no connection';
+      if (history !== 'is new') await clock.run(add('b'));
+      await pass(1000);
+      server.outage = other.outage = outage;
+      const call = add('a', 1, ONCE);
+      await pass(10_000);
+      server.outage = other.outage = undefined;
+      expect([await clock.run(call), server.value('a'), other.value('a')]).toEqual([1, 1, 0]);
+      expect(server.checks + other.checks).toBeLessThan(30);
+    });
+
+    test('fails over when only another server comes back', async () => {
+      const { clock, server, other, add, pass } = cluster();
+      server.outage = other.outage = outage;
+      const call = add('a', 1, ONCE);
+      await pass(10_000);
+      other.outage = undefined;
+      expect([await clock.run(call), other.value('a')]).toEqual([1, 1]);
+    });
+  });
+
+  test('does not fail over because its own request found no connection while the client was offline', async () => {
+    const { clock, server, other, add, pass } = cluster();
+    other.outage = 'no connection';
+    await clock.run(add('b'));
+    server.outage = 'no connection';
+    const call = add('a', 1, ONCE);
+    await pass(10);
+    server.delayMs = 500;
+    server.outage = other.outage = undefined;
+    expect([await clock.run(call), server.value('a'), other.value('a')]).toEqual([1, 1, 0]);
+  });
+
+  test('fails over without delay while ordinary calls keep the other server busy', async () => {
+    const { server, other, add, pass } = cluster();
+    server.outage = 'no connection';
+    for (let n = 0; n < 20; n++) {
+      void add('b');
+      if (n === 10) void add('a', 1, ONCE);
+      await pass(5);
+    }
+    expect(other.value('a')).toBe(1);
+  });
 
   test('waits 2 s for a first server that hangs, and further calls wait 250 ms until that server has answered', async () => {
     const { server, add, timed } = cluster();
     const like = async (once: string) => (await timed(add('a', 1, { once })))[1];
     server.outage = 'silence';
-    expect([await like('ann'), await like('bob'), await like('cat')]).toEqual([2001, 251, 251]);
+    expect([await like('ann'), await like('bob'), await like('cat')]).toEqual([2002, 252, 252]);
     server.outage = undefined;
-    expect([await like('dan'), server.value('a')]).toEqual([2, 1]);
+    expect([await like('dan'), server.value('a')]).toEqual([3, 1]);
     server.outage = 'no connection';
     await like('eve');
     server.outage = 'silence';
-    expect(await like('fay')).toBe(2001);
+    expect(await like('fay')).toBe(2002);
   });
 
-  test('counts within a short timeout although the first server hangs, even if it has to wait for an earlier check', async () => {
-    const { clock, server, add, pass } = cluster({ timeoutMs: 300 });
+  test('goes to a distant first server although another call has a short timeout', async () => {
+    const { clock, server, other, add } = cluster();
+    server.delayMs = 150;
+    await clock.run(Promise.all([add('a', 1, ONCE), add('b', 1, { ...ONCE, timeoutMs: 400 })]));
+    expect([server.value('a'), other.asked]).toEqual([1, []]);
+  });
+
+  test('with a short timeout only times out during the first 2 s for which the first server hangs', async () => {
+    const { clock, server, add, pass } = cluster({ timeoutMs: 1000 });
     server.outage = 'silence';
-    const first = add('a', 1, ONCE);
-    await pass(1);
-    expect(await clock.run(Promise.all([first, add('b', 1, ONCE)]))).toEqual([1, 1]);
+    expect(await clock.run(add('a', 1, ONCE))).toBe('unavailable');
+    await pass(1100);
+    expect(await clock.run(add('a', 1, ONCE))).toBe(1);
   });
 
   test('does not fail over because of a health check that began before the call was made', async () => {
@@ -128,14 +190,14 @@ describe('a call with once', () => {
     expect([other.value('early'), server.value('late'), other.value('late')]).toEqual([1, 1, 0]);
   });
 
-  test('keeps ordinary calls at the first server when an outdated health check of that server times out', async () => {
-    const { clock, server, add, pass } = cluster();
+  test('needs no further health check after an outdated health check of the first server has timed out', async () => {
+    const { clock, server, add, pass, timed } = cluster();
     server.outage = 'silence';
     await clock.run(add('a', 1, ONCE));
     server.outage = undefined;
     await clock.run(add('a', 1, { once: 'bob' }));
     await pass(20_000);
-    expect([await clock.run(add('b')), server.value('b')]).toEqual([1, 1]);
+    expect([await timed(add('b', 1, ONCE)), server.value('b')]).toEqual([[1, 1], 1]);
   });
 
   test('goes to a first server that is too slow for the wait, as soon as its health check has been answered', async () => {
@@ -155,6 +217,18 @@ describe('a call with once', () => {
     await Promise.resolve();
     platform.pageHide();
     expect(other.asked.map(({ keys }) => keys)).toEqual([['b'], ['a']]);
+  });
+
+  test('goes to the first server when the page is left, if all servers have failed', async () => {
+    const { clock, server, other, platform, add, pass } = cluster({ isPage: true });
+    server.outage = 'no request';
+    await clock.run(add('b'));
+    other.outage = 'no request';
+    const call = add('a', 1, ONCE);
+    await pass(1000);
+    server.outage = other.outage = undefined;
+    platform.pageHide();
+    expect([await clock.run(call), server.value('a'), other.value('a')]).toEqual([1, 1, 0]);
   });
 
   test('is not held up by a long queue of calls with their own keys', async () => {
@@ -200,17 +274,28 @@ describe("a call with the caller's own key", () => {
     expect(other.asked).toEqual([]);
   });
 
-  test('rejects with unavailable and the error of the first server when it times out, and the checks then end', async () => {
+  test('rejects with unavailable, advice and the error of the first server when it times out, and the checks then end', async () => {
     const { clock, server, sender, add, pass } = cluster({ timeoutMs: 1000 });
     server.outage = 'no connection';
     await clock.run(add('b'));
     await expect(clock.run(sender.increment('a', 1, OWN_KEY))).rejects.toMatchObject({
       code: 'unavailable',
+      message: expect.stringMatching(/does not count.* http:\/\/server-1 .* put another server first/),
       cause: { message: 'http://server-1 does not answer' },
     });
     const { checks } = server;
     await pass(60_000);
     expect(server.checks).toBe(checks);
+  });
+
+  test.each([
+    ['the client has one endpoint', [{}]],
+    ['the servers are on etcd', [{ scope: 'store' }, { scope: 'store' }]],
+  ] as const)('times out without advice about the first endpoint if %s', async (_, settings) => {
+    const { clock, servers, sender, add } = begin({ servers: settings, timeoutMs: 1000 });
+    await clock.run(add('b'));
+    for (const server of servers) server.outage = 'no connection';
+    await expect(clock.run(sender.increment('a', 1, OWN_KEY))).rejects.toThrow(/does not count$/);
   });
 
   test.each(['before the client starts', 'while the client uses it'])(

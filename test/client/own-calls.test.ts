@@ -1,5 +1,5 @@
 /**
- * Tests that reads include the client's own calls after it has moved to the first server. The servers of these tests never
+ * Tests that reads include the client's own calls if two servers have counted them. The servers of these tests never
  * replicate, like a cluster in the moment after an increment. The time comes from Vitest's fake timers.
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -118,54 +118,53 @@ test.each([
   },
 );
 
-describe('the former server', () => {
-  async function moved() {
+describe('the first server, if it is not the usual server,', () => {
+  async function afterLike() {
     const setup = await atSecondServer();
     await finished(setup.client.increment('k', 10, { once: 'ann' }));
     return setup;
   }
 
   test('is only asked for 30 s after it has counted a call', async () => {
-    const { client, second } = await moved();
+    const { client, first, second } = await afterLike();
     await vi.advanceTimersByTimeAsync(29_000);
     await client.read('k');
     await vi.advanceTimersByTimeAsync(1000);
     await client.read('k');
-    expect(second.reads).toBe(1);
+    expect([first.reads, second.reads]).toEqual([1, 2]);
   });
 
   test('delays one read by 2 s if it hangs, and is not asked again', async () => {
-    const { client, second } = await moved();
-    second.state = 'hanging';
+    const { client, first } = await afterLike();
+    first.state = 'hanging';
     const startMs = Date.now();
-    expect([await finished(client.read('k')), await finished(client.read('k'))]).toEqual([10, 10]);
-    expect([Math.round((Date.now() - startMs) / 1000), second.reads]).toEqual([2, 1]);
+    expect([await finished(client.read('k')), await finished(client.read('k'))]).toEqual([1, 1]);
+    expect([Math.round((Date.now() - startMs) / 1000), first.reads]).toEqual([2, 1]);
   });
 
   test('is still asked after a read has been aborted while it was waiting for that server', async () => {
-    const { client, second } = await moved();
-    second.state = 'hanging';
+    const { client, first } = await afterLike();
+    first.state = 'hanging';
     const controller = new AbortController();
     setTimeout(() => controller.abort(new Error('enough')), 100);
     await expect(finished(client.read('k', { signal: controller.signal }))).rejects.toThrow('enough');
-    second.state = 'up';
+    first.state = 'up';
     expect(await client.read('k')).toBe(11);
   });
 
   test('does not fail a read if it refuses that read', async () => {
-    const { client, second } = await moved();
-    second.state = 'starting';
-    expect(await client.read('k')).toBe(10);
+    const { client, first } = await afterLike();
+    first.state = 'starting';
+    expect(await client.read('k')).toBe(1);
   });
 
-  test('is asked once for each read when it has become the usual server again', async () => {
-    const { client, first, second } = await moved();
-    first.state = 'starting';
-    void client.increment('k');
-    await vi.advanceTimersByTimeAsync(10);
-    await finished(client.increment('k'));
-    await client.read('k');
-    expect(second.reads).toBe(1);
+  test('does not lead reads back to a usual server that hangs by counting a call, and is asked once for each read', async () => {
+    const { client, first, second } = await afterLike();
+    second.state = 'hanging';
+    await finished(client.read('k'));
+    await finished(client.increment('k', 10, { once: 'bob' }));
+    first.reads = second.reads = 0;
+    expect([await finished(client.read('k')), first.reads, second.reads]).toEqual([20, 1, 0]);
   });
 });
 
