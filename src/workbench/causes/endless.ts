@@ -16,8 +16,8 @@ const isAnswer = (message: SentMessage): boolean =>
   isReply(message) || String(message.body['type']).endsWith('_ok');
 
 /**
- * Whether an answer that belongs to no request can keep an exchange going. One acknowledgement for each message is
- * harmless, unless that message is itself an answer. `sent` are all messages between nodes.
+ * Whether an answer can keep an exchange going, given that its `in_reply_to` matches no request. One acknowledgement for
+ * each message is harmless, unless that message is itself an answer. `sent` are all messages between nodes.
  */
 function isNeedless(answer: SentMessage, sent: readonly SentMessage[]): boolean {
   const { src, dest } = answer;
@@ -25,7 +25,7 @@ function isNeedless(answer: SentMessage, sent: readonly SentMessage[]): boolean 
   const acknowledged = sent
     .filter((each) => each.src === dest && each.dest === src && each.receivedMs !== undefined)
     .filter(({ body }) => `${String(body['type'])}_ok` === type);
-  // The type does not show what the message answers, so only `in_reply_to` can show that it is misplaced.
+  // No received message has the type that this answer acknowledges. It is then only needless if it claims to be a reply.
   if (acknowledged.length === 0) return isReply(answer);
   const answers = sent.filter((each) => each.src === src && each.dest === dest && each.body['type'] === type);
   return answers.length > acknowledged.length || acknowledged.some(isAnswer);

@@ -11,8 +11,8 @@ export function setAsideLines({ solved, setAside, program }: Explained): string[
   if (solved === undefined || first === undefined) return [];
   const [those, example] = setAside.length === 1 ? ['that run', 'it'] : ['those runs', 'the first one'];
   const text =
-    `explain set aside ${counted(setAside.length, 'small run')} of challenge ${solved.name} with a wrong final read. ` +
-    'It had to drop messages because the nodes never stop sending, so a dropped retry may be the reason. ' +
+    `The search set aside ${counted(setAside.length, 'small run')} of challenge ${solved.name} with a wrong final read. ` +
+    'Such a run drops messages because the nodes never stop sending, so a dropped retry may be the reason. ' +
     `You have to fix the endless messages before ${those} can be checked. To see ${example}, use:`;
   const command = commandToExplain(program, { challenge: solved.name, plan: first.trace.plan.text });
   return [...wrap(text, ''), `  ${reached(command, reach)}`];

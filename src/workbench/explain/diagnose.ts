@@ -153,9 +153,9 @@ function isDueToDropping(found: Counterexample, apparent: Finding | undefined): 
   if (apparent === undefined) return found.isSetAside === true;
   const { dropped } = found.trace;
   const { id, cited = [] } = apparent;
-  // The only message that carried the value was not lost through a fault of the plan.
+  // The message that the cause cites was dropped to end the run, and not lost through a fault of the plan.
   if (id === 'told-once') return cited.some((message) => dropped.includes(message));
-  // The node may only seem to give up, because the run dropped its later retries, or the messages that prompted them.
+  // The node may only seem to give up, because the run dropped its later retries.
   const retriedTypes = new Set(cited.map(({ body }) => body['type']));
   return id === 'gives-up' && dropped.some(({ body }) => retriedTypes.has(body['type']));
 }

@@ -167,7 +167,7 @@ class Shrinker {
       // The program has already failed, so a candidate that writes too much must not take that verdict away.
       if (!(error instanceof Interrupted || error instanceof OutputLimitError)) throw error;
     });
-    // Variations of such a plan would drop retries too, so they are not worth the time.
+    // If a candidate is set aside, its variations would drop retries too, so they are not worth the time.
     if (result?.kind === 'set aside') return undefined;
     // A warning must not shrink into a different kind of warning, which is reported separately.
     const isOther =

@@ -273,7 +273,7 @@ describe('a run that is set aside', () => {
 
   test('is mentioned beside a pass in every form of output, with the command that shows it', async () => {
     const result = await explained(correct, ['3c']);
-    const note = /explain set aside \d+ small runs? of challenge 3c .* fix the endless messages before/;
+    const note = /The search set aside \d+ small runs? of challenge 3c .* fix the endless messages before/;
     expect(result.verdict).toBe('right');
     expect(textOf(render(result, false))).toMatch(note);
     expect(textOf(render(result, false))).toContain(`--plan '${result.setAside[0]?.trace.plan.text}'`);
