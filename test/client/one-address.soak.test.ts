@@ -8,7 +8,7 @@ import { expect, test } from 'vitest';
 import { CounterClient, CounterError } from '../../src/client/client.ts';
 import { systemRandom } from '../../src/common/runtime/system.ts';
 import { pick } from '../../src/common/sim/random.ts';
-import { eventually } from '../support/eventually.ts';
+import { eventually, until } from '../support/eventually.ts';
 import { listen } from '../support/http/proxy.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { freePort } from '../support/process/servers.ts';
@@ -61,9 +61,12 @@ test('while servers behind a load balancer are killed, every acknowledged increm
       }
     }
   };
+  const untilAcknowledged = (least: number) => until(() => acknowledged > least);
   const clients = Promise.all(Array.from({ length: CLIENTS }, count));
   for (let kill = 0; kill < KILLS; kill++) {
     await pass(200);
+    // On a busy machine, the client can otherwise spend the whole test in its backoff after the first kill.
+    await untilAcknowledged(50 * (kill + 1));
     const index = kill % servers.length;
     const server = servers[index];
     if (server === undefined) continue;
