@@ -110,8 +110,9 @@ export async function readValues(
       const found = new Set(counters?.map(({ key }) => key));
       return asked.every((key) => found.has(key)) ? counters : undefined;
     };
-    for (const { key, value } of await readJson(pool, `/counters/values?${query}`, extract, limits))
-      values.set(key, value);
+    // Two servers can each have calls that the other lacks, so merging their responses takes the totals.
+    const path = `/counters/values?${query}${pool.isFirstAhead ? '&include=nodes' : ''}`;
+    for (const { key, value } of await readJson(pool, path, extract, limits)) values.set(key, value);
   };
   let query = '';
   for (const key of new Set(keys.map(keyFrom))) {

@@ -47,6 +47,30 @@ test('new clients count a repeated visitor or key once, and each read includes a
   await agree(servers, 2);
 });
 
+test('every kind of read includes calls at two servers, although neither has received those of the other', async () => {
+  const servers = await Promise.all(['a', 'b'].map((id) => startServer({ args: ['--node-id', id] })));
+  const endpoints = servers.map(({ port }) => `http://127.0.0.1:${port}`);
+  let hasCounted = false;
+  const client = new CounterClient({
+    endpoints,
+    async fetch(url, init) {
+      // The first server only passes a health check once the ordinary call has counted at the second.
+      if (url === `${endpoints[0]}/health`) await until(() => hasCounted);
+      return fetch(url, init);
+    },
+  });
+  atEnd(() => client.close());
+  await client.increment('likes/tea');
+  hasCounted = true;
+  await client.increment('likes/tea', 10, { idempotencyKey: 'order-17' });
+  expect(await Promise.all(servers.map(async (each) => (await each.read('likes/tea')).value))).toEqual([
+    10, 1,
+  ]);
+  expect(await client.read('likes/tea')).toBe(11);
+  expect(await client.readMany(['likes/tea'])).toEqual(new Map([['likes/tea', 11]]));
+  expect(await client.balance('likes/tea').decrement(2)).toBe(9);
+});
+
 test('after the first server has been removed, a call with its own key rejects with advice, and a like counts', async () => {
   const { servers, open } = await cluster();
   const [first, second] = servers;

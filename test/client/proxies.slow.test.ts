@@ -50,7 +50,9 @@ async function proxyUrl(name: ProxyName, site: (port: number) => string): Promis
   return url;
 }
 
-const serverCalled = (nodeId: string): Promise<ServerProcess> => startServer({ args: ['--node-id', nodeId] });
+/** Caddy adds `X-Forwarded-For`, which a server without a token only accepts with `--insecure`. */
+const serverCalled = (nodeId: string): Promise<ServerProcess> =>
+  startServer({ args: ['--node-id', nodeId, '--insecure'] });
 
 function clientOf(url: string, options = {}): CounterClient {
   const client = new CounterClient({ endpoints: url, ...options });

@@ -58,16 +58,30 @@ const keys: Parameter<readonly string[]> = {
   },
 };
 
+/** A read ignores what it does not know, so other values and similar names are no error. */
+const include: Parameter<boolean> = {
+  schema: { type: 'array', items: { type: 'string' } },
+  errors: [],
+  description:
+    'With `nodes`, each counter also has its totals, so that the responses of two servers can be merged.',
+  example: ['nodes'],
+  isList: true,
+  spellings: /^include$/,
+  isUnlisted: true,
+  decode: (all) => Array.isArray(all) && all.includes('nodes'),
+};
+
 export const readMany = route('GET /counters/values', {
   name: 'read_many',
   needs: 'store',
   access: 'read',
-  query: { key: keys, ...noPeriod },
+  query: { key: keys, include, ...noPeriod },
   words: {
     tag: 'Counters',
     summary: 'Read the values of several counters',
     description:
-      'Returns the values in the order of the keys in the request. A counter that was never incremented is 0.',
+      'Returns the values in the order of the keys in the request. A counter that was never incremented is 0. ' +
+      'With `?include=nodes`, each counter also has its `nodes`.',
     responses: {
       200: json('The values.', 'Values', {
         counters: [
@@ -81,11 +95,12 @@ export const readMany = route('GET /counters/values', {
   async handle({ store, state, access, turns }, { query, grant }) {
     checkNotOut(state);
     for (const each of query.key) checkRead(access, grant, each);
-    return valuesReply(
-      await turns.read('keys', query.key.length, () =>
-        Promise.all(query.key.map((each) => store.read(each))),
-      ),
+    const found = await turns.read('keys', query.key.length, () =>
+      Promise.all(query.key.map((each) => store.read(each))),
     );
+    return query.include
+      ? jsonReply(`{"counters":[${found.map((each) => counterJson(each)).join(',')}]}`)
+      : valuesReply(found);
   },
 });
 
