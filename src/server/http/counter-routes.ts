@@ -58,16 +58,15 @@ const keys: Parameter<readonly string[]> = {
   },
 };
 
-/** A read ignores what it does not know, so other values and similar names are no error. */
 const include: Parameter<boolean> = {
   schema: { type: 'array', items: { type: 'string' } },
   errors: [],
   description:
-    'With `nodes`, each counter also has its totals, so that the responses of two servers can be merged.',
+    'With `nodes`, each counter also has its totals, so that the responses of two servers can be merged. Other values are ignored.',
   example: ['nodes'],
   isList: true,
+  // A page may send a name such as `includes` for its own purposes, so similar names must not be refused as typos.
   spellings: /^include$/,
-  isUnlisted: true,
   decode: (all) => Array.isArray(all) && all.includes('nodes'),
 };
 
@@ -80,8 +79,7 @@ export const readMany = route('GET /counters/values', {
     tag: 'Counters',
     summary: 'Read the values of several counters',
     description:
-      'Returns the values in the order of the keys in the request. A counter that was never incremented is 0. ' +
-      'With `?include=nodes`, each counter also has its `nodes`.',
+      'Returns the values in the order of the keys in the request. A counter that was never incremented is 0.',
     responses: {
       200: json('The values.', 'Values', {
         counters: [

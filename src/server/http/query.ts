@@ -17,7 +17,7 @@ export interface Parameter<T = unknown> extends Shape<T> {
   readonly example: string | number | readonly string[];
   /** Whether the parameter may occur several times. If so, `decode` gets a list of its values. */
   readonly isList?: boolean;
-  /** Matches all names that are accepted for this parameter. */
+  /** Matches all names that are accepted for this parameter. If this is set, no other name counts as a typo of it. */
   readonly spellings?: RegExp;
   /** Whether the OpenAPI document omits the parameter, because it exists only to be refused, or is described elsewhere. */
   readonly isUnlisted?: boolean;
