@@ -82,7 +82,7 @@ interface Events {
   readonly position: number;
 }
 
-/** A cache of the encoded data of events by the sequence number of their change, so that each is encoded only once per round. */
+/** The encoded data of events by the sequence number of their change, so that each is encoded only once per round. */
 type Texts = Map<number, string>;
 
 /** What decides the events that a client gets after a position. */

@@ -1,8 +1,8 @@
 /**
  * Chooses the keys that the preview shows if `--encoding` is given.
  *
- * Most bytes are valid in several encodings, so only the user can see that `/łódź` has become `/³ódŸ`. Similar encodings
- * differ in only a few letters, so each chosen key has a letter that the keys before it lack.
+ * Most bytes are valid in several encodings, so only the user can see that `/łódź` has become `/³ódŸ`. Similar
+ * encodings differ in only a few letters, so each chosen key has a letter that the keys before it lack.
  */
 import { printable } from '../../../../common/runtime/quoting.ts';
 
