@@ -92,6 +92,30 @@ describe('a call with once', () => {
     },
   );
 
+  test('stays at the first server if another increment gets its batch refused and split', async () => {
+    const { clock, server, other, add } = cluster();
+    server.delayMs = 120;
+    await clock.run(add('plain'));
+    const keys = ['a', 'b', 'c', 'd', 'e'];
+    await clock.run(Promise.all([...keys, 'line\nbreak'].map((key) => add(key, 1, ONCE))));
+    expect(keys.map((key) => [server.value(key), other.value(key)])).toEqual(keys.map(() => [1, 0]));
+  });
+
+  test('stays at the first server if it is held while its counter has to wait', async () => {
+    const { clock, server, other, add, pass } = cluster();
+    server.delayMs = 120;
+    await clock.run(add('plain'));
+    server.waiting.add('w');
+    const calls: Promise<unknown>[] = [];
+    for (const once of ['ann', 'bob']) {
+      calls.push(add('w', 1, { once }));
+      await pass(1000);
+    }
+    server.waiting.clear();
+    await clock.run(Promise.all(calls));
+    expect([server.value('w'), other.value('w')]).toEqual([2, 0]);
+  });
+
   test('fails over if its request is refused with removed, even if a proxy answers the health checks of the first server', async () => {
     const { server, other, add, timed } = cluster();
     server.fates = Array.from({ length: 100 }, () => ({ status: 503, code: 'removed' }));
@@ -328,6 +352,27 @@ describe("a call with the caller's own key", () => {
     expect(await clock.run(add('a', 1, OWN_KEY))).toBe(1);
   });
 });
+
+test('an ordinary call goes to the usual server when the page is left, although the first server has not failed', async () => {
+  const { clock, server, other, platform, add } = cluster({ isPage: true });
+  server.delayMs = 500;
+  await clock.run(add('b'));
+  const call = add('a');
+  await Promise.resolve();
+  platform.pageHide();
+  expect([await clock.run(call), server.value('a'), other.value('a')]).toEqual([1, 0, 1]);
+});
+
+test.each([{}, ONCE, OWN_KEY])(
+  'closing does not wait for a server if the only call, with %j, has timed out before it was sent',
+  async (options) => {
+    const { clock, server, other, pool, sender, add, timed } = cluster();
+    server.outage = other.outage = 'no connection';
+    expect(await clock.run(add('a', 1, { ...options, timeoutMs: 100 }))).toBe('unavailable');
+    pool.closing.abort();
+    expect(await timed(sender.flush())).toEqual([undefined, 0]);
+  },
+);
 
 test('a client that uses neither option stays with the server that answered first, and does not check the first server again', async () => {
   const { clock, server, other, add, pass } = cluster();

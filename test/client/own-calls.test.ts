@@ -10,7 +10,7 @@ import { aborted, requestFrom } from './fake-server.ts';
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-const PAGE = 2;
+const PAGE = 3;
 
 class Member {
   state: 'up' | 'starting' | 'hanging' = 'up';
@@ -103,6 +103,9 @@ test.each([
   ['abcdef', 'cz'],
   ['cz', 'abcdef'],
   ['aceg', 'bdfh'],
+  ['abcde', 'vwxyz'],
+  ['vwxyz', 'abcde'],
+  ['acdef', 'abxyz'],
 ])(
   'a list has each counter once and in order, if %s have counted at one server and %s at the other',
   async (before, after) => {

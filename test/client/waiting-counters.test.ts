@@ -111,6 +111,20 @@ test('a held call that times out rejects with unavailable and the refusal as its
   expect(server.value('w')).toBe(1);
 });
 
+test('a held call with once is not sent under the idempotency key of the held call before it', async () => {
+  const { clock, server, add, pass } = withWaiting(['w']);
+  const calls = [add('w')];
+  for (const options of [{ once: 'ann', idempotencyKey: 'order-17' }, { once: 'bob' }]) {
+    await pass(100);
+    calls.push(add('w', 1, options));
+  }
+  await pass(100);
+  server.waiting.clear();
+  await clock.run(Promise.all(calls));
+  const withOwnKey = server.asked.filter(({ id }) => id === 'order-17');
+  expect([withOwnKey.map(({ keys }) => keys), server.value('w')]).toEqual([[['w']], 3]);
+});
+
 test('held calls are sent when the time for the retries of the first call has run out', async () => {
   const { clock, server, add, pass } = withWaiting(['w'], [{ windowS: 10 }]);
   const first = add('w');
@@ -152,9 +166,12 @@ test('closing waits for a waiting batch whose call has timed out', async () => {
 });
 
 test('a refusal that names no counter of the batch is retried like any temporary refusal', async () => {
-  const { clock, server, add, requests } = withWaiting([]);
+  const { server, add, timed, requests } = withWaiting([]);
   server.fates.push({ status: 503, code: 'unavailable', keys: ['other'] });
-  expect([await clock.run(add('a')), requests()]).toEqual([1, ['1 a', '1 a']]);
+  const [value, durationMs] = await timed(add('a'));
+  expect([value, requests()]).toEqual([1, ['1 a', '1 a']]);
+  // The retry waits for a backoff.
+  expect(durationMs).toBeGreaterThan(10);
 });
 
 test('with random faults and waiting counters, no call counts twice, and every call that resolves has counted', async () => {

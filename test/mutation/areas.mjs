@@ -51,6 +51,7 @@ export const areas = [
       'conformance',
       'retries',
       'disk/identity',
+      'disk/node-ids',
       'disk/group-commit',
       'disk/idempotency',
       'disk/log-clock',
@@ -192,6 +193,10 @@ export const areas = [
       'sender.heavy',
       'late-retries.heavy',
     ].map((name) => `test/client/${name}.test.ts`),
+  },
+  {
+    sources: ['src/client/merge-responses.ts'],
+    tests: ['test/client/own-calls.test.ts'],
   },
   {
     sources: [

@@ -3,7 +3,7 @@
  * Also tests what a simulated crash can leave behind.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdir, stat, symlink } from 'node:fs/promises';
+import { mkdir, rmdir, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -207,6 +207,15 @@ describe('a simulated crash', () => {
     expect(next.crash(everything).contents()).toEqual({ a: '1' });
     expect(next.crash(nothing).contents()).toEqual({});
   });
+});
+
+test('a real file has no length if a file has replaced its directory, and another error is not taken for its absence', async () => {
+  const path = join(temporary, 'replaced');
+  const files = await openDirectory(path);
+  expect(() => files.sizeOf('a'.repeat(300))).toThrow('ENAMETOOLONG');
+  await rmdir(path);
+  await writeFile(path, '');
+  expect(files.sizeOf('a')).toBeUndefined();
 });
 
 test('a simulated full disk can write part of an append before it fails', async () => {
