@@ -64,6 +64,7 @@ const include: Parameter<boolean> = {
   description:
     'With `nodes`, each counter also has its totals, so that the responses of two servers can be merged. Other values are ignored.',
   example: ['nodes'],
+  isOptional: true,
   isList: true,
   // A page may send a name such as `includes` for its own purposes, so similar names must not be refused as typos.
   spellings: /^include$/,

@@ -5,6 +5,7 @@
 import { Validator } from '@seriousme/openapi-schema-validator';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { queryFrom } from '../../../../src/server/http/query.ts';
 import { key as keyShape } from '../../../../src/server/http/route.ts';
 import { routes } from '../../../../src/server/http/routes.ts';
 import type { Shape } from '../../../../src/server/http/shape.ts';
@@ -21,6 +22,16 @@ test('the document is valid according to the schema of OpenAPI 3.1', async () =>
 test('every operation has a unique operationId', () => {
   const ids = documentedOperations.map(({ operation }) => operation['operationId']);
   expect(new Set(ids).size).toBe(ids.length);
+});
+
+test('a query parameter is only marked as required if the server refuses a request without it', () => {
+  const wronglyMarked = routes.flatMap(({ path, query = {} }) =>
+    Object.entries(query)
+      .filter(([, { isUnlisted = false, isOptional = false }]) => !isUnlisted && !isOptional)
+      .filter(([name, parameter]) => passes(() => queryFrom('', { [name]: parameter }), ApiError))
+      .map(([name]) => `${path}?${name}`),
+  );
+  expect(wronglyMarked).toEqual([]);
 });
 
 test('the schema of a balance has bounds and no format, so that generators choose a type that holds every balance', () => {
