@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { CHECK, commandsUnder, FUNCTIONS, installedEnv } from '../support/docs/operator.ts';
+import { CHECK, commandsUnder, FUNCTIONS, installedEnv, UNALIAS } from '../support/docs/operator.ts';
 import { add, startPrivate, Terminal, TOKEN } from '../support/docs/terminal.ts';
 import { Program, run, temporaryDirectory } from '../support/process/program.ts';
 import { startServer } from '../support/process/server-process.ts';
@@ -49,8 +49,9 @@ test('first_token also reads a file that is its argument', async () => {
   );
 });
 
-test('the functions of "Check a server" replace aliases with their names', async () => {
-  const commands = `alias gcurl='echo cloud' first_token='head -n 1'\n${FUNCTIONS}\n${CHECK}`;
+test('the functions of "Check a server" replace aliases with their names, also in a shell that parses each paste as a whole', async () => {
+  const pastes = [UNALIAS, FUNCTIONS, CHECK].map((block) => `{\n${block}\n}`);
+  const commands = [`alias gcurl='echo cloud' first_token='head -n 1'`, ...pastes].join('\n');
   const exit = await new Terminal().paste(await startPrivate(), commands);
   expect(exit).toMatchObject({ status: 0, stdout: expect.stringContaining('"value":0,') });
 });
@@ -135,3 +136,13 @@ test.skipIf(!hasOpenssl)(
     expect(statSync(join(cwd, 'tokens')).mode & 0o007).toBe(0);
   },
 );
+
+test('the commands for Prometheus fail without changing the file of tokens if openssl fails', async () => {
+  const [commands] = commandsUnder('operations.md', 'Monitoring');
+  const cwd = temporaryDirectory();
+  writeFileSync(join(cwd, 'tokens'), 'blog read likes/\n');
+  const pasteWith = (openssl: string) => run('sh', ['-c', `openssl() { ${openssl}; }\n${commands}`], { cwd });
+  expect(await pasteWith('false')).toMatchObject({ status: 1 });
+  expect(await pasteWith(`echo ${TOKEN}`)).toMatchObject({ status: 0 });
+  expect(readFileSync(join(cwd, 'tokens'), 'utf8')).toBe(`blog read likes/\n\n${TOKEN} read\n`);
+});

@@ -23,7 +23,7 @@ export function commandsUnder(page: string, heading: string): [string, ...string
 }
 
 /** The shell functions that the manual's commands use, and the check that ends every procedure. */
-export const [FUNCTIONS, CHECK = 'false'] = commandsUnder('operations.md', 'Check a server');
+export const [UNALIAS, FUNCTIONS, CHECK = 'false'] = commandsUnder('operations.md', 'Check a server');
 
 /** Returns an environment in which the manual's commands find this checkout as the globally installed package. */
 export function installedEnv(): NodeJS.ProcessEnv {
