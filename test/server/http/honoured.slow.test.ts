@@ -211,11 +211,11 @@ describe('repeated command-line flags', () => {
   });
 
   test('the server warns that only the last --max-nodes applies, and warns about a --count-views prefix with a star', () => {
-    const atStart = server.notes.slice(
-      0,
-      server.notes.findIndex((note) => 'start_ms' in note),
-    );
-    const warnings = atStart.filter(({ level }) => level === 'warning').map(({ message }) => message);
+    // Other tests of this file send unknown parameters, which the server also warns about.
+    const warnings = server.notes
+      .filter(({ level }) => level === 'warning')
+      .map(({ message }) => message)
+      .filter((message) => !String(message).startsWith('increments are being refused'));
     expect(warnings).toEqual([expect.stringContaining('--max-nodes'), expect.stringContaining('pages/*')]);
   });
 });
