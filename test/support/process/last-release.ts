@@ -8,8 +8,8 @@ import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import type { CounterClient } from '../../../src/client/client.ts';
 
-/** The commit of the last release, 2.0.0. */
-const COMMIT = 'e4ce09a9';
+/** The commit of the last release, 3.0.0. */
+const COMMIT = '56fa119e';
 const BUILT = 'dist/test/releases';
 
 export type Version = 'last' | 'current';
