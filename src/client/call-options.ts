@@ -10,15 +10,15 @@ export interface IncrementOptions extends CallOptions {
   /**
    * Identifies a visitor who should be counted only once, in 1 to 256 bytes. If the server remembers an earlier
    * increment of this counter with the same `once`, the new one is not counted. Either way, the call resolves with the
-   * counter's value. In a cluster, the call goes to the first endpoint. While that server is down, the call goes to
-   * another server, where the visitor can count again.
+   * counter's value. In a cluster, the call only goes to the first endpoint, and waits while that server is down.
    */
   readonly once?: string;
   /**
    * A unique id for this increment, of 1 to 255 printable ASCII characters. Calls with the same key count once, even
    * from different processes, under the conditions in docs/exact-counts.md. In a cluster, the call only goes to the
-   * first endpoint, and waits while that server is down. Use a key if your program can repeat a call. The client's own
-   * retries are safe without it.
+   * first endpoint, and waits while that server is down. Use a key if your program can repeat a call within the
+   * server's idempotency window, which is ten minutes by default, and `once` for later repeats. The client's own retries
+   * are safe without either.
    */
   readonly idempotencyKey?: string;
 }

@@ -1,57 +1,48 @@
-/** Holds calls that have not been sent, and combines them into the entries of batches (see batch.ts). */
-import { type Call, type Entry, MAX_ENTRIES, addTo, callersKeyOf, entryOf, withinLimit } from './batch.ts';
-
-const hasCalls = ({ calls }: Entry): boolean => calls.size > 0;
+/**
+ * Holds calls that have not been sent, and combines them into the entries of batches (see batch.ts).
+ *
+ * The cost of a call does not depend on the length of the queue. An entry leaves the queue as soon as its last call is
+ * withdrawn, so calls that time out during a long outage keep no memory.
+ */
+import { type Call, type Entry, MAX_ENTRIES, addTo, entryOf, withinLimit } from './batch.ts';
+import { type Link, LinkedList } from './linked-list.ts';
 
 export class Queue {
-  /** The ordinary increments: one entry for each counter, in order of arrival. */
-  readonly #sums = new Map<string, Entry>();
+  /** The plain increments: one entry for each counter, in order of arrival. */
+  readonly #sums = new LinkedList<Entry>();
+  readonly #sumsByKey = new Map<string, Entry>();
   /** Entries that must not be summed with others. Each group becomes a batch of its own, and groups are sent first. */
-  readonly #groups: Entry[][] = [];
+  readonly #groups = new LinkedList<Entry[]>();
+  /** The group that further calls with `once` join, until it is full or leaves the queue. */
+  #visits: Link<Entry[]> | undefined;
 
   get isEmpty(): boolean {
-    // A group stays in the list when its calls are withdrawn, because finding it would take a search.
-    while (this.#groups[0]?.some(hasCalls) === false) this.#groups.shift();
-    return this.#sums.size === 0 && this.#groups.length === 0;
+    return this.#sums.isEmpty && this.#groups.isEmpty;
   }
 
   get entries(): Entry[] {
-    return [...this.#groups.flat(), ...this.#sums.values()];
+    return [...this.#groups, [...this.#sums]].flat();
   }
 
   add(key: string, call: Call, once: string | undefined): void {
-    if (call.idempotencyKey !== undefined) this.#groups.push([entryOf(key, [call], once)]);
+    if (call.idempotencyKey !== undefined) this.addGroup([entryOf(key, [call], once)]);
     else if (once === undefined) this.#addToSum(key, call);
     else this.#addVisit(key, call, once);
   }
 
   /** Adds entries that become a batch of their own. */
-  addGroup(group: Entry[]): void {
-    this.#groups.push(group);
-  }
-
-  /** Forgets an entry whose last call has been withdrawn. */
-  dropEmpty(entry: Entry): void {
-    if (this.#sums.get(entry.key) === entry) this.#sums.delete(entry.key);
+  addGroup(entries: readonly Entry[]): void {
+    this.#join(this.#groups.push([]), entries);
   }
 
   /** Removes the entries for the next batch: at most `most` entries, adding at most `limit` to any one counter. */
   take(most = MAX_ENTRIES, limit = Infinity): Entry[] {
-    const group: Entry[] = this.#groups.shift() ?? [];
-    if (group[0] === undefined) {
-      for (const [key, entry] of this.#sums) {
-        group.push(entry);
-        this.#sums.delete(key);
-        if (group.length === MAX_ENTRIES) break;
-      }
-    }
-    const waiting = group.filter(hasCalls);
-    const [now, later] =
-      limit < Number.MAX_SAFE_INTEGER
-        ? withinLimit(waiting.slice(0, most), limit)
-        : [waiting.slice(0, most), []];
-    const rest = [...later, ...waiting.slice(most)];
-    if (rest.length > 0) this.#groups.unshift(rest);
+    const entries = this.#groups.shift() ?? this.#takeSums();
+    if (entries === this.#visits?.item) this.#visits = undefined;
+    if (entries.length > most) this.#join(this.#groups.unshift([]), entries.splice(most));
+    if (limit >= Number.MAX_SAFE_INTEGER) return entries;
+    const [now = [], ...later] = withinLimit(entries, limit);
+    for (const group of later.toReversed()) this.#join(this.#groups.unshift([]), group);
     return now;
   }
 
@@ -62,30 +53,59 @@ export class Queue {
     return groups;
   }
 
+  #takeSums(): Entry[] {
+    const entries: Entry[] = [];
+    for (let entry = this.#sums.shift(); entry !== undefined; entry = this.#sums.shift()) {
+      this.#sumsByKey.delete(entry.key);
+      if (entries.push(entry) === MAX_ENTRIES) break;
+    }
+    return entries;
+  }
+
   #addToSum(key: string, call: Call): void {
-    let entry = this.#sums.get(key);
+    const entry = this.#sumsByKey.get(key);
     if (entry !== undefined && entry.amount + call.amount > Number.MAX_SAFE_INTEGER) {
-      this.#groups.push([entry]);
-      entry = undefined;
+      entry.dequeue?.();
+      this.addGroup([entry]);
     }
-    if (entry === undefined) {
-      entry = entryOf(key);
-      this.#sums.set(key, entry);
-    }
-    addTo(entry, call);
+    addTo(this.#sumsByKey.get(key) ?? this.#addSum(key), call);
+  }
+
+  #addSum(key: string): Entry {
+    const entry = entryOf(key);
+    const link = this.#sums.push(entry);
+    this.#sumsByKey.set(key, entry);
+    entry.dequeue = () => {
+      this.#sums.remove(link);
+      this.#sumsByKey.delete(key);
+    };
+    return entry;
   }
 
   /**
-   * Calls with `once` never share a batch with ordinary calls, because the first entry of a batch decides whether its
+   * Calls with `once` never share a batch with plain calls, because the first entry of a batch decides whether its
    * visitors or an idempotency key protect it from counting twice.
    */
   #addVisit(key: string, call: Call, once: string): void {
-    const last = this.#groups.at(-1);
-    const isOpen = last?.[0]?.once !== undefined && callersKeyOf(last[0].calls) === undefined;
-    const group = isOpen && last.length < MAX_ENTRIES ? last : [];
-    if (group !== last) this.#groups.push(group);
-    const same = group.find((each) => each.key === key && each.once === once && each.amount === call.amount);
-    if (same === undefined) group.push(entryOf(key, [call], once));
+    if (this.#visits === undefined || this.#visits.item.length === MAX_ENTRIES)
+      this.#visits = this.#groups.push([]);
+    const same = this.#visits.item.find(
+      (each) => each.key === key && each.once === once && each.amount === call.amount,
+    );
+    if (same === undefined) this.#join(this.#visits, [entryOf(key, [call], once)]);
     else addTo(same, call);
+  }
+
+  /** Adds entries to a group, which leaves the queue together with its last entry. */
+  #join(group: Link<Entry[]>, entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      group.item.push(entry);
+      entry.dequeue = () => {
+        group.item.splice(group.item.indexOf(entry), 1);
+        if (group.item.length > 0) return;
+        this.#groups.remove(group);
+        if (group === this.#visits) this.#visits = undefined;
+      };
+    }
   }
 }

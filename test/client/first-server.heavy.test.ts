@@ -1,11 +1,15 @@
 /** Runs several clients with random calls against three servers that fail and restart, in virtual time. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type FakeServer, type FakeSettings, FakeStore, type Fate } from './fake-server.ts';
+import { type FakeSettings, FakeStore, type Fate } from './fake-server.ts';
 import { begin } from './fake-setup.ts';
 
 const SETTINGS = { numRuns: 500, seed: Number(process.env['FUZZ_SEED'] ?? 1) };
 const CLUSTER = [{ name: 'first-server' }, { name: 'other-server' }, { name: 'third-server' }];
+const onEtcd = (): FakeSettings[] => {
+  const shared = { scope: 'store', store: new FakeStore() } as const;
+  return [shared, shared, shared];
+};
 
 type Kind = 'plain' | 'once' | 'key';
 type Step =
@@ -50,8 +54,6 @@ interface Made {
   readonly kind: Kind;
   /** Each visitor and each idempotency key has a counter of its own. */
   readonly key: string;
-  /** Whether the first server was down when the call was made, or went down before the call was settled. */
-  hasMetOutage: boolean;
   durationMs?: number;
   outcome?: number | string;
 }
@@ -65,18 +67,12 @@ async function run(settings: readonly FakeSettings[], delays: number[], steps: S
   const calls: Made[] = [];
 
   async function call(kind: Kind, client: number, id: number): Promise<void> {
-    const made: Made = { kind, key: `${kind}-${id}`, hasMetOutage: first.outage !== undefined };
+    const made: Made = { kind, key: `${kind}-${id}` };
     calls.push(made);
     const options = { plain: {}, once: { once: 'ann' }, key: { idempotencyKey: made.key } }[kind];
     const startMs = clock.nowMs();
     made.outcome = await outcome((senders[client] ?? newSender()).increment(made.key, 1, options));
     made.durationMs = clock.nowMs() - startMs;
-  }
-
-  function stop(server: FakeServer, outage: Fate): void {
-    server.outage = outage;
-    if (server !== first) return;
-    for (const made of calls) if (made.outcome === undefined) made.hasMetOutage = true;
   }
 
   /** Each client makes a call with `once` while it can reach no server. */
@@ -92,7 +88,7 @@ async function run(settings: readonly FakeSettings[], delays: number[], steps: S
     const server = ('server' in step ? servers[step.server] : undefined) ?? first;
     if (step.does === 'call') void call(step.kind, step.client, step.id);
     else if (step.does === 'restart a client') senders[step.client] = newSender();
-    else if (step.does === 'stop') stop(server, step.outage);
+    else if (step.does === 'stop') server.outage = step.outage;
     else if (step.does === 'start') server.outage = undefined;
     else if (step.does === 'go offline') await goOffline(step.outage, step.durationMs);
     else if (step.does === 'lose a response') server.fates.push('no answer');
@@ -104,27 +100,30 @@ async function run(settings: readonly FakeSettings[], delays: number[], steps: S
   return { calls, servers, totalOf, pass };
 }
 
-test('in a cluster, no key counts twice, and a visitor only counts twice after a call during an outage of the first server', async () => {
-  const property = fc.asyncProperty(
-    anyDelays,
-    listOf([...harmlessSteps, ...faults]),
-    fc.option(anyOutage, { nil: undefined, freq: 2 }),
-    async (delays, steps, firstOutage) => {
-      const { calls, servers, totalOf, pass } = await run(CLUSTER, delays, steps, firstOutage);
-      for (const server of servers) server.outage = undefined;
-      await pass(120_000);
-      for (const { kind, key, outcome } of calls) {
-        const repeats = calls.filter((each) => each.key === key);
-        expect(outcome).toBeTypeOf('number');
-        const duringOutage = repeats.filter(({ hasMetOutage }) => hasMetOutage).length;
-        const most = { plain: repeats.length, once: 1 + duringOutage, key: 1 }[kind];
-        expect(totalOf(key)).toBeGreaterThanOrEqual(kind === 'plain' ? repeats.length : 1);
-        expect(totalOf(key)).toBeLessThanOrEqual(most);
-      }
-    },
-  );
-  await fc.assert(property, SETTINGS);
-});
+test.each([
+  ['in a cluster', () => CLUSTER],
+  ['on etcd', onEtcd],
+])(
+  '%s, every plain call, visitor and key counts exactly once while any server stops, dies or hangs',
+  async (_, settings) => {
+    const property = fc.asyncProperty(
+      anyDelays,
+      listOf([...harmlessSteps, ...faults]),
+      fc.option(anyOutage, { nil: undefined, freq: 2 }),
+      async (delays, steps, firstOutage) => {
+        const { calls, servers, totalOf, pass } = await run(settings(), delays, steps, firstOutage);
+        for (const server of servers) server.outage = undefined;
+        await pass(120_000);
+        for (const { kind, key, outcome } of calls) {
+          const repeats = calls.filter((each) => each.key === key);
+          expect(outcome).toBeTypeOf('number');
+          expect(totalOf(key)).toBe(kind === 'plain' ? repeats.length : 1);
+        }
+      },
+    );
+    await fc.assert(property, SETTINGS);
+  },
+);
 
 test('in a healthy cluster, no visitor counts twice because the clients were offline', async () => {
   const anyOffline = fc.record({
@@ -146,22 +145,54 @@ test('in a healthy cluster, no visitor counts twice because the clients were off
   await fc.assert(property, SETTINGS);
 });
 
-test('while the first server of a cluster is dead, ordinary calls are not delayed, likes count, and keys wait', async () => {
+test('while the first server of a cluster is dead, plain calls wait at most for its head start, and all other calls wait for it', async () => {
   const property = fc.asyncProperty(anyOutage, listOf(harmlessSteps), async (outage, steps) => {
     const { calls, totalOf, pass } = await run(CLUSTER, [1, 1, 1], steps, outage);
     await pass(5000);
-    for (const { key, outcome } of calls.filter(({ kind }) => kind === 'key'))
+    for (const { durationMs } of calls.filter(({ kind }) => kind === 'plain'))
+      expect(durationMs).toBeLessThan(outage === 'silence' ? 60 : 10);
+    for (const { key, outcome } of calls.filter(({ kind }) => kind !== 'plain'))
       expect([outcome, totalOf(key)]).toEqual([undefined, 0]);
-    for (const { kind, durationMs } of calls.filter((each) => each.kind !== 'key'))
-      expect(durationMs).toBeLessThan(kind === 'once' && outage === 'silence' ? 2260 : 10);
   });
   await fc.assert(property, SETTINGS);
 });
 
+test.each([
+  ['in a cluster, plain calls', () => CLUSTER, ['plain']],
+  ['on etcd, all calls', onEtcd, ['plain', 'once', 'key']],
+])(
+  '%s of a running client count again at most 15 s after the first server has stopped or begun to hang',
+  async (_, settings, kinds) => {
+    const anyPause = fc.constantFrom(0, 1, 300);
+    const property = fc.asyncProperty(
+      anyOutage,
+      listOf(harmlessSteps),
+      listOf(harmlessSteps),
+      anyPause,
+      async (outage, before, after, pauseMs) => {
+        // A client only notices that a server hangs when a request to it times out, so each client makes a call.
+        const noticing = [0, 1, 2].map((client): Step => ({ does: 'call', kind: 'once', client, id: 0 }));
+        const steps: Step[] = [
+          ...before,
+          { does: 'wait', durationMs: pauseMs },
+          { does: 'stop', server: 0, outage },
+          ...noticing,
+          { does: 'wait', durationMs: 15_100 },
+        ];
+        const { calls, pass } = await run(settings(), [1, 1, 1], [...steps, ...after]);
+        await pass(5000);
+        const later = calls.slice(steps.filter(({ does }) => does === 'call').length);
+        for (const { durationMs } of later.filter(({ kind }) => kinds.includes(kind)))
+          expect(durationMs).toBeLessThan(60);
+      },
+    );
+    await fc.assert(property, SETTINGS);
+  },
+);
+
 test('while the first server on etcd is dead, every call fails over without delay, and no repeat counts', async () => {
   const property = fc.asyncProperty(anyOutage, listOf(harmlessSteps), async (outage, steps) => {
-    const shared = { scope: 'store', store: new FakeStore() } as const;
-    const { calls, totalOf, pass } = await run([shared, shared, shared], [1, 1, 1], steps, outage);
+    const { calls, totalOf, pass } = await run(onEtcd(), [1, 1, 1], steps, outage);
     await pass(5000);
     for (const { kind, key, durationMs } of calls) {
       expect(durationMs).toBeLessThan(10);

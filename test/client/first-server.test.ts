@@ -17,16 +17,16 @@ const OUTAGES: readonly Fate[] = [
 const cluster = (options?: Parameters<typeof begin>[0]) => begin({ servers: NAMED, ...options });
 
 describe.each([ONCE, OWN_KEY, { ...ONCE, ...OWN_KEY }])('a call with %j', (options) => {
-  test('goes to the first server although another server answers sooner, and does not delay an ordinary call', async () => {
+  test('goes to the first server although another server answers sooner, and does not hold up a plain call', async () => {
     const { clock, server, other, add, timed } = cluster();
     server.delayMs = 500;
     const call = add('a', 1, options);
-    expect(await timed(add('b'))).toEqual([1, 2]);
+    expect(await timed(add('b'))).toEqual([1, 52]);
     expect([await clock.run(call), server.value('a'), other.value('a')]).toEqual([1, 1, 0]);
   });
 
   test.each(OUTAGES)(
-    'goes to the first server right after an outage (%j) has moved ordinary calls',
+    'goes to the first server right after an outage (%j) has moved plain calls',
     async (outage) => {
       const { clock, server, other, add, pass } = cluster();
       server.outage = outage;
@@ -37,24 +37,30 @@ describe.each([ONCE, OWN_KEY, { ...ONCE, ...OWN_KEY }])('a call with %j', (optio
     },
   );
 
-  test.each(['before', 'after'])(
-    'leaves ordinary calls at a nearer server, if the first of them is made %s it',
-    async (when) => {
-      const { clock, server, add, timed } = cluster();
-      server.delayMs = 120;
-      if (when === 'before') await clock.run(add('b'));
-      await clock.run(add('a', 1, options));
-      expect(await timed(add('c'))).toEqual([1, 1]);
-      server.outage = 'silence';
-      expect(await timed(add('c'))).toEqual([2, 1]);
-    },
-  );
+  test('makes the first server the usual server when it counts, until that server fails', async () => {
+    const { clock, server, other, add } = cluster();
+    server.delayMs = 120;
+    await clock.run(add('a'));
+    await clock.run(add('a', 10, options));
+    expect(await clock.run(add('a', 100))).toBe(110);
+    server.outage = 'no connection';
+    await clock.run(add('a', 1000));
+    expect([server.value('a'), other.value('a')]).toEqual([110, 1001]);
+  });
 
-  test('does not lead ordinary calls to a first server that has begun to hang', async () => {
+  test('does not make the first server the usual server if that server refuses it', async () => {
+    const { clock, server, other, add } = cluster();
+    server.delayMs = 120;
+    await clock.run(add('a'));
+    expect(await clock.run(add('line\nbreak', 1, options))).toBe('invalid_key');
+    expect([await clock.run(add('a')), other.value('a')]).toEqual([2, 2]);
+  });
+
+  test('does not lead plain calls to a first server that has begun to hang', async () => {
     const { clock, server, add, pass, timed } = cluster();
-    server.delayMs = 5;
+    server.delayMs = 120;
     await clock.run(add('b'));
-    await pass(100);
+    await pass(200);
     server.outage = 'silence';
     void add('a', 1, options);
     await pass(100);
@@ -80,18 +86,143 @@ describe.each([ONCE, OWN_KEY, { ...ONCE, ...OWN_KEY }])('a call with %j', (optio
     platform.pageHide();
     expect([server.asked.length, await clock.run(call), other.value('a')]).toEqual([1, 1, 0]);
   });
-});
 
-describe('a call with once', () => {
-  test.each<Fate>(['no connection', 'no request', REMOVED, { status: 404 }])(
-    'fails over as soon as another server has passed a health check, and the first server has then failed one with %j',
+  test.each(OUTAGES)(
+    'waits during an outage of the first server (%j), and holds up no plain call',
     async (outage) => {
-      const { server, other, add, timed } = cluster();
+      const { clock, server, other, add, pass, timed } = cluster();
       server.outage = outage;
-      expect([await timed(add('a', 1, ONCE)), other.value('a')]).toEqual([[1, 3], 1]);
+      const calls = Array.from({ length: 10 }, () => add('a', 1, options));
+      await pass(60_000);
+      expect(await timed(add('b'))).toEqual([1, 1]);
+      server.outage = undefined;
+      await clock.run(Promise.all(calls));
+      expect([server.value('a'), other.value('a')]).toEqual([1, 0]);
     },
   );
 
+  describe.each(OUTAGES)('during an outage of all servers (%j)', (outage) => {
+    test.each(['is new', 'has used the first server', 'has used the other server'])(
+      'waits for the first server, with backoff, although the other server returns sooner, if the client %s',
+      async (history) => {
+        const { clock, server, other, add, pass } = cluster();
+        if (history === 'has used the other server') server.outage = 'no connection';
+        if (history !== 'is new') await clock.run(add('b'));
+        await pass(1000);
+        server.outage = other.outage = outage;
+        const call = add('a', 1, options);
+        await pass(10_000);
+        other.outage = undefined;
+        await pass(10_000);
+        server.outage = undefined;
+        expect([await clock.run(call), server.value('a'), other.value('a')]).toEqual([1, 1, 0]);
+        expect(server.checks + other.checks).toBeLessThan(30);
+      },
+    );
+  });
+
+  test('has a limit of maxWaiting that is separate from that of plain calls', async () => {
+    const { clock, server, other, add, pass } = cluster({ maxWaiting: 2 });
+    server.outage = other.outage = 'no connection';
+    const calls = [options, {}, options, {}, ONCE, OWN_KEY, {}].map((each) => add('a', 1, each));
+    await pass(1000);
+    other.outage = undefined;
+    await pass(10_000);
+    calls.push(add('a'));
+    await pass(1000);
+    server.outage = undefined;
+    const refused = 'too_many_waiting';
+    expect(await clock.run(Promise.all(calls))).toEqual([1, 2, 1, 2, refused, refused, refused, 3]);
+    expect(await clock.run(add('a', 1, options))).toBe(1);
+  });
+
+  test('delays the end of closing until the first server has counted it', async () => {
+    const { clock, server, pool, sender, add, pass } = cluster();
+    server.outage = 'no connection';
+    void add('a', 1, options);
+    await pass(1000);
+    clock.after(5000, () => (server.outage = undefined));
+    pool.closing.abort();
+    await clock.run(sender.flush());
+    expect(server.value('a')).toBe(1);
+  });
+
+  test('does not make plain calls wait for the Retry-After of the first server', async () => {
+    const { server, other, add, pass, timed } = cluster();
+    server.outage = { status: 503, retryAfterS: 300 };
+    void add('a', 1, options);
+    await pass(100);
+    other.fates.push('no connection');
+    expect((await timed(add('b')))[1]).toBeLessThan(100);
+  });
+
+  test('goes to no other server if the first one refuses the connection, or if the page is left', async () => {
+    const { clock, server, other, platform, add, pass } = cluster();
+    await clock.run(add('b'));
+    server.outage = 'no connection';
+    void add('a', 1, options);
+    await pass(1000);
+    platform.pageHide();
+    await pass(1000);
+    expect(other.asked).toEqual([]);
+  });
+
+  test('rejects with unavailable, advice and the error of the first server when it times out, and the checks then end', async () => {
+    const { clock, server, sender, add, pass } = cluster({ timeoutMs: 1000 });
+    server.outage = 'no connection';
+    await clock.run(add('b'));
+    await expect(clock.run(sender.increment('a', 1, options))).rejects.toMatchObject({
+      code: 'unavailable',
+      message: expect.stringMatching(/does not count.* http:\/\/server-1, .* put another server first/),
+      cause: { message: 'http://server-1 does not answer' },
+    });
+    const { checks } = server;
+    await pass(60_000);
+    expect(server.checks).toBe(checks);
+  });
+
+  test.each([
+    ['the client has one endpoint', [{}]],
+    ['the servers are on etcd', [{ scope: 'store' }, { scope: 'store' }]],
+  ] as const)('times out without advice about the first endpoint if %s', async (_, settings) => {
+    const { clock, servers, sender, add } = begin({ servers: settings, timeoutMs: 1000 });
+    await clock.run(add('b'));
+    for (const server of servers) server.outage = 'no connection';
+    await expect(clock.run(sender.increment('a', 1, options))).rejects.toThrow(/does not count$/);
+  });
+
+  test.each(['before the client starts', 'while the client uses it'])(
+    'rejects with advice if the first server is removed %s',
+    async (when) => {
+      const { clock, server, other, sender, add } = cluster({ timeoutMs: 60_000 });
+      if (when === 'while the client uses it') await clock.run(add('b'));
+      server.health = REMOVED;
+      server.fates.push({ status: 503, code: 'removed' });
+      await expect(clock.run(sender.increment('a', 1, options))).rejects.toMatchObject({
+        code: 'removed',
+        message: expect.stringMatching(/http:\/\/server-1 .* put another server first/),
+      });
+      expect(other.asked).toEqual([]);
+    },
+  );
+
+  test('rejects if the first server refuses its health check, and a later call checks that server again', async () => {
+    const { clock, server, add } = cluster({ timeoutMs: 60_000 });
+    server.health = { status: 404 };
+    expect(await clock.run(add('a', 1, options))).toBe('http_404');
+    server.health = 'whole';
+    expect(await clock.run(add('a', 1, options))).toBe(1);
+  });
+
+  test('fails over on etcd if the first server refuses its health check before another server has answered', async () => {
+    const { clock, server, other, add } = begin({ servers: [{ scope: 'store' }, { scope: 'store' }] });
+    server.health = { status: 404 };
+    other.delayMs = 20;
+    expect(await clock.run(add('a', 1, options))).toBe(1);
+  });
+});
+
+describe('a call with once', () => {
   test('stays at the first server if another increment gets its batch refused and split', async () => {
     const { clock, server, other, add } = cluster();
     server.delayMs = 120;
@@ -116,143 +247,10 @@ describe('a call with once', () => {
     expect([server.value('w'), other.value('w')]).toEqual([2, 0]);
   });
 
-  test('fails over if its request is refused with removed, even if a proxy answers the health checks of the first server', async () => {
-    const { server, other, add, timed } = cluster();
-    server.fates = Array.from({ length: 100 }, () => ({ status: 503, code: 'removed' }));
-    expect([await timed(add('a', 1, ONCE)), other.value('a')]).toEqual([[1, 3], 1]);
-  });
-
-  describe.each(OUTAGES)('during an outage of all servers (%j)', (outage) => {
-    test.each([
-      'is new',
-      'has only used the first server',
-      'has only used the other server',
-      'has used both servers',
-    ])('waits for the first server, with backoff, if the client %s', async (history) => {
-      const { clock, server, other, add, pass } = cluster();
-      server.delayMs = 20;
-      if (history === 'has only used the first server') other.outage = 'no connection';
-      if (history === 'has only used the other server') server.outage = 'no connection';
-      if (history !== 'is new') await clock.run(add('b'));
-      await pass(1000);
-      server.outage = other.outage = outage;
-      const call = add('a', 1, ONCE);
-      await pass(10_000);
-      server.outage = other.outage = undefined;
-      expect([await clock.run(call), server.value('a'), other.value('a')]).toEqual([1, 1, 0]);
-      expect(server.checks + other.checks).toBeLessThan(30);
-    });
-
-    test('fails over when only another server comes back', async () => {
-      const { clock, server, other, add, pass } = cluster();
-      server.outage = other.outage = outage;
-      const call = add('a', 1, ONCE);
-      await pass(10_000);
-      other.outage = undefined;
-      expect([await clock.run(call), other.value('a')]).toEqual([1, 1]);
-    });
-  });
-
-  test('does not fail over because its own request found no connection while the client was offline', async () => {
-    const { clock, server, other, add, pass } = cluster();
-    other.outage = 'no connection';
-    await clock.run(add('b'));
-    server.outage = 'no connection';
-    const call = add('a', 1, ONCE);
-    await pass(10);
-    server.delayMs = 500;
-    server.outage = other.outage = undefined;
-    expect([await clock.run(call), server.value('a'), other.value('a')]).toEqual([1, 1, 0]);
-  });
-
-  test('fails over without delay while ordinary calls keep the other server busy', async () => {
-    const { server, other, add, pass } = cluster();
-    server.outage = 'no connection';
-    for (let n = 0; n < 20; n++) {
-      void add('b');
-      if (n === 10) void add('a', 1, ONCE);
-      await pass(5);
-    }
-    expect(other.value('a')).toBe(1);
-  });
-
-  test('waits 2 s for a first server that hangs, and further calls wait 250 ms until that server has answered', async () => {
-    const { server, add, timed } = cluster();
-    const like = async (once: string) => (await timed(add('a', 1, { once })))[1];
-    server.outage = 'silence';
-    expect([await like('ann'), await like('bob'), await like('cat')]).toEqual([2002, 252, 252]);
-    server.outage = undefined;
-    expect([await like('dan'), server.value('a')]).toEqual([3, 1]);
-    server.outage = 'no connection';
-    await like('eve');
-    server.outage = 'silence';
-    expect(await like('fay')).toBe(2002);
-  });
-
-  test('goes to a distant first server although another call has a short timeout', async () => {
-    const { clock, server, other, add } = cluster();
-    server.delayMs = 150;
-    await clock.run(Promise.all([add('a', 1, ONCE), add('b', 1, { ...ONCE, timeoutMs: 400 })]));
-    expect([server.value('a'), other.asked]).toEqual([1, []]);
-  });
-
-  test('with a short timeout only times out during the first 2 s for which the first server hangs', async () => {
-    const { clock, server, add, pass } = cluster({ timeoutMs: 1000 });
-    server.outage = 'silence';
-    expect(await clock.run(add('a', 1, ONCE))).toBe('unavailable');
-    await pass(1100);
-    expect(await clock.run(add('a', 1, ONCE))).toBe(1);
-  });
-
-  test('does not fail over because of a health check that began before the call was made', async () => {
-    const { clock, server, other, add, pass } = cluster();
-    server.outage = 'silence';
-    void add('early', 1, ONCE);
-    await pass(1000);
-    server.outage = undefined;
-    await clock.run(add('late', 1, ONCE));
-    expect([other.value('early'), server.value('late'), other.value('late')]).toEqual([1, 1, 0]);
-  });
-
-  test('needs no further health check after an outdated health check of the first server has timed out', async () => {
-    const { clock, server, add, pass, timed } = cluster();
-    server.outage = 'silence';
-    await clock.run(add('a', 1, ONCE));
-    server.outage = undefined;
-    await clock.run(add('a', 1, { once: 'bob' }));
-    await pass(20_000);
-    expect([await timed(add('b', 1, ONCE)), server.value('b')]).toEqual([[1, 1], 1]);
-  });
-
-  test('goes to a first server that is too slow for the wait, as soon as its health check has been answered', async () => {
-    const { clock, server, add, pass } = cluster();
-    server.delayMs = 3000;
-    await clock.run(add('a', 1, ONCE));
-    await pass(1000);
-    await clock.run(add('b', 1, ONCE));
-    expect([server.value('a'), server.value('b')]).toEqual([0, 1]);
-  });
-
-  test('goes to another server when the page is left, if the first server has failed', async () => {
-    const { clock, server, other, platform, add } = cluster({ isPage: true });
-    server.outage = 'no request';
-    await clock.run(add('b'));
-    void add('a', 1, ONCE);
-    await Promise.resolve();
-    platform.pageHide();
-    expect(other.asked.map(({ keys }) => keys)).toEqual([['b'], ['a']]);
-  });
-
-  test('goes to the first server when the page is left, if all servers have failed', async () => {
-    const { clock, server, other, platform, add, pass } = cluster({ isPage: true });
-    server.outage = 'no request';
-    await clock.run(add('b'));
-    other.outage = 'no request';
-    const call = add('a', 1, ONCE);
-    await pass(1000);
-    server.outage = other.outage = undefined;
-    platform.pageHide();
-    expect([await clock.run(call), server.value('a'), other.value('a')]).toEqual([1, 1, 0]);
+  test('stays at the first server if its request is refused with removed, but a proxy answers the health checks', async () => {
+    const { clock, server, other, add } = cluster({ timeoutMs: 1000 });
+    server.fates = Array.from({ length: 1000 }, () => ({ status: 503, code: 'removed' }));
+    expect([await clock.run(add('a', 1, ONCE)), other.asked]).toEqual([expect.any(String), []]);
   });
 
   test('is not held up by a long queue of calls with their own keys', async () => {
@@ -263,97 +261,59 @@ describe('a call with once', () => {
   });
 });
 
-describe("a call with the caller's own key", () => {
-  test.each(OUTAGES)(
-    'waits during an outage of the first server (%j), and holds up no other call',
-    async (outage) => {
-      const { clock, server, other, add, pass, timed } = cluster();
-      server.outage = outage;
-      const orders = Array.from({ length: 10 }, (_, n) => add('orders', 1, { idempotencyKey: `order-${n}` }));
-      await pass(60_000);
-      expect([await timed(add('b')), await clock.run(add('a', 1, ONCE))]).toEqual([[1, 1], 1]);
-      server.outage = undefined;
-      await clock.run(Promise.all(orders));
-      expect([server.value('orders'), other.value('orders')]).toEqual([10, 0]);
-    },
-  );
-
-  test('does not make ordinary calls wait for the Retry-After of the first server', async () => {
-    const { server, other, add, pass, timed } = cluster();
-    server.outage = { status: 503, retryAfterS: 300 };
-    void add('a', 1, OWN_KEY);
-    await pass(100);
-    other.fates.push('no connection');
-    expect((await timed(add('b')))[1]).toBeLessThan(100);
-  });
-
-  test('goes to no other server if the first one refuses the connection, or if the page is left', async () => {
-    const { clock, server, other, platform, add, pass } = cluster();
-    await clock.run(add('b'));
-    server.outage = 'no connection';
-    void add('a', 1, OWN_KEY);
-    await pass(1000);
-    platform.pageHide();
-    await pass(1000);
-    expect(other.asked).toEqual([]);
-  });
-
-  test('rejects with unavailable, advice and the error of the first server when it times out, and the checks then end', async () => {
-    const { clock, server, sender, add, pass } = cluster({ timeoutMs: 1000 });
-    server.outage = 'no connection';
-    await clock.run(add('b'));
-    await expect(clock.run(sender.increment('a', 1, OWN_KEY))).rejects.toMatchObject({
-      code: 'unavailable',
-      message: expect.stringMatching(/does not count.* http:\/\/server-1 .* put another server first/),
-      cause: { message: 'http://server-1 does not answer' },
-    });
-    const { checks } = server;
-    await pass(60_000);
-    expect(server.checks).toBe(checks);
-  });
-
+describe('a plain call of a new client', () => {
   test.each([
-    ['the client has one endpoint', [{}]],
-    ['the servers are on etcd', [{ scope: 'store' }, { scope: 'store' }]],
-  ] as const)('times out without advice about the first endpoint if %s', async (_, settings) => {
-    const { clock, servers, sender, add } = begin({ servers: settings, timeoutMs: 1000 });
-    await clock.run(add('b'));
-    for (const server of servers) server.outage = 'no connection';
-    await expect(clock.run(sender.increment('a', 1, OWN_KEY))).rejects.toThrow(/does not count$/);
-  });
-
-  test.each(['before the client starts', 'while the client uses it'])(
-    'rejects with advice if the first server is removed %s',
-    async (when) => {
-      const { clock, server, other, sender, add } = cluster({ timeoutMs: 60_000 });
-      if (when === 'while the client uses it') await clock.run(add('b'));
-      server.health = REMOVED;
-      server.fates.push({ status: 503, code: 'removed' });
-      await expect(clock.run(sender.increment('a', 1, OWN_KEY))).rejects.toMatchObject({
-        code: 'removed',
-        message: expect.stringMatching(/http:\/\/server-1 .* put another server first/),
-      });
-      expect(other.asked).toEqual([]);
+    { firstMs: 40, counts: [1, 0], durationMs: 80 },
+    { firstMs: 50, counts: [1, 0], durationMs: 100 },
+    { firstMs: 52, counts: [0, 1], durationMs: 52 },
+  ])(
+    'waits up to 50 ms for the first server after another member has answered: %j',
+    async ({ firstMs, counts, durationMs }) => {
+      const { server, other, add, timed } = cluster();
+      server.delayMs = firstMs;
+      expect(await timed(add('a'))).toEqual([1, durationMs]);
+      expect([server.value('a'), other.value('a')]).toEqual(counts);
     },
   );
 
-  test('rejects if the first server refuses its health check, and a later call checks that server again', async () => {
-    const { clock, server, add } = cluster({ timeoutMs: 60_000 });
-    server.health = { status: 404 };
-    expect(await clock.run(add('a', 1, OWN_KEY))).toBe('http_404');
-    server.health = 'whole';
-    expect(await clock.run(add('a', 1, OWN_KEY))).toBe(1);
+  test('waits no longer because a third member answers during the wait', async () => {
+    const { servers, add, timed } = begin({ servers: [...NAMED, { name: 'third-server' }] });
+    for (const [index, delayMs] of [500, 1, 40].entries()) Object.assign(servers[index] ?? {}, { delayMs });
+    expect(await timed(add('a'))).toEqual([1, 52]);
   });
 
-  test('fails over on etcd if the first server refuses its health check before another server has answered', async () => {
-    const { clock, server, other, add } = begin({ servers: [{ scope: 'store' }, { scope: 'store' }] });
-    server.health = { status: 404 };
-    other.delayMs = 20;
-    expect(await clock.run(add('a', 1, OWN_KEY))).toBe(1);
+  test('stops waiting as soon as the first server has failed its health check', async () => {
+    const { server, add, timed } = cluster();
+    server.outage = 'no connection';
+    server.delayMs = 10;
+    expect(await timed(add('a'))).toEqual([1, 11]);
+  });
+
+  test('is the only call that waits for a first server that hangs', async () => {
+    const { server, add, timed } = cluster();
+    server.outage = 'silence';
+    expect(await timed(add('a'))).toEqual([1, 52]);
+    expect(await timed(add('a'))).toEqual([2, 1]);
+  });
+
+  test('does not wait for the first server on etcd', async () => {
+    const shared = { scope: 'store', store: new FakeStore() } as const;
+    const { server, add, timed } = begin({ servers: [shared, shared] });
+    server.delayMs = 20;
+    expect([await timed(add('a')), server.asked]).toEqual([[1, 2], []]);
+  });
+
+  test('goes to the member that has answered if the page is left during the wait', async () => {
+    const { clock, server, other, platform, add, pass } = cluster({ isPage: true });
+    server.outage = 'silence';
+    const call = add('a');
+    await pass(10);
+    platform.pageHide();
+    expect([await clock.run(call), other.value('a')]).toEqual([1, 1]);
   });
 });
 
-test('an ordinary call goes to the usual server when the page is left, although the first server has not failed', async () => {
+test('a plain call goes to the usual server when the page is left, although the first server has not failed', async () => {
   const { clock, server, other, platform, add } = cluster({ isPage: true });
   server.delayMs = 500;
   await clock.run(add('b'));

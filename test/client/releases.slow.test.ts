@@ -193,6 +193,32 @@ describe.skipIf(!hasLastRelease).each<Version>(['last', 'current'])(
       await expectExact(open(ofClient, proxy), servers);
     });
 
+    test.each<[Version, Version]>([
+      ['last', 'current'],
+      ['current', 'last'],
+    ])(
+      'reads several counters and a balance after a like, with servers of the %s and the %s version',
+      async (...versions) => {
+        const servers = await Promise.all(versions.map((version) => startServer(serverOf(version))));
+        const endpoints = servers.map(({ port }) => `http://127.0.0.1:${port}`);
+        let hasCounted = false;
+        const client = new (ofClient === 'current' ? CounterClient : lastClient())({
+          endpoints,
+          // The first server only becomes reachable when a plain call has counted at the second.
+          fetch: (url, init) =>
+            hasCounted || url.startsWith(`${endpoints[1]}/`)
+              ? fetch(url, init)
+              : Promise.reject(new TypeError('down')),
+        });
+        atEnd(() => client.close());
+        await client.increment('views');
+        hasCounted = true;
+        await client.increment('likes', 5, { idempotencyKey: 'order-17' });
+        expect(await client.balance('likes').decrement(1, { once: 'ann' })).toBe(4);
+        expect(await client.readMany(['likes'])).toEqual(new Map([['likes', 5]]));
+      },
+    );
+
     test('during an upgrade, the client counts an increment once if its response is lost, and the upgraded server answers the retry', async () => {
       const server = await startServer(serverOf('last'));
       let fate: Fate = 'no answer';

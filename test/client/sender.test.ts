@@ -3,7 +3,6 @@
  * rejects with an error which says that it was not counted, or that its outcome is unknown.
  */
 import { describe, expect, test, vi } from 'vitest';
-import { Sender } from '../../src/client/sender.ts';
 import { IdempotencyRecords } from '../../src/server/store/idempotency.ts';
 import { type FakeServer, FakeStore, type Fate } from './fake-server.ts';
 import { begin } from './fake-setup.ts';
@@ -109,10 +108,9 @@ test.each([
 );
 
 test('the first batches of two clients have different idempotency keys, so both count', async () => {
-  const { clock, pool, platform, add } = begin();
-  platform.uniqueId = () => 'second-client';
+  const { clock, newSender, add } = begin();
   await clock.run(add('a'));
-  expect(await clock.run(new Sender(pool, 10).increment('a', 1, {}))).toBe(2);
+  expect(await clock.run(newSender().increment('a', 1, {}))).toBe(2);
 });
 
 test('1,000 sequential increments never need more than two idempotency records on the server at a time', async () => {

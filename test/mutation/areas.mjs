@@ -181,22 +181,27 @@ export const areas = [
     ],
   },
   {
-    sources: ['sender', 'dispatcher', 'queue', 'health-checks', 'batch', 'endpoint', 'verdict'].map(
-      (name) => `src/client/${name}.ts`,
-    ),
+    sources: [
+      'sender',
+      'dispatcher',
+      'queue',
+      'linked-list',
+      'health-checks',
+      'batch',
+      'endpoint',
+      'verdict',
+    ].map((name) => `src/client/${name}.ts`),
     tests: [
       'sender',
       'split',
       'pool',
       'first-server',
+      'own-calls',
+      'queue',
       'waiting-counters',
       'sender.heavy',
       'late-retries.heavy',
     ].map((name) => `test/client/${name}.test.ts`),
-  },
-  {
-    sources: ['src/client/merge-responses.ts'],
-    tests: ['test/client/own-calls.test.ts'],
   },
   {
     sources: [

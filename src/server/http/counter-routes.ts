@@ -58,24 +58,11 @@ const keys: Parameter<readonly string[]> = {
   },
 };
 
-const include: Parameter<boolean> = {
-  schema: { type: 'array', items: { type: 'string' } },
-  errors: [],
-  description:
-    'With `nodes`, each counter also has its totals, so that the responses of two servers can be merged. Other values are ignored.',
-  example: ['nodes'],
-  isOptional: true,
-  isList: true,
-  // A page may send a name such as `includes` for its own purposes, so similar names must not be refused as typos.
-  spellings: /^include$/,
-  decode: (all) => Array.isArray(all) && all.includes('nodes'),
-};
-
 export const readMany = route('GET /counters/values', {
   name: 'read_many',
   needs: 'store',
   access: 'read',
-  query: { key: keys, include, ...noPeriod },
+  query: { key: keys, ...noPeriod },
   words: {
     tag: 'Counters',
     summary: 'Read the values of several counters',
@@ -97,9 +84,7 @@ export const readMany = route('GET /counters/values', {
     const found = await turns.read('keys', query.key.length, () =>
       Promise.all(query.key.map((each) => store.read(each))),
     );
-    return query.include
-      ? jsonReply(`{"counters":[${found.map((each) => counterJson(each)).join(',')}]}`)
-      : valuesReply(found);
+    return valuesReply(found);
   },
 });
 
