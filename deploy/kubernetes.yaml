@@ -17,16 +17,29 @@ spec:
   selector: { app: g-counter }
   ports: [{ name: http, port: 8080 }]
 ---
+# For like buttons, other requests with `once` or an idempotency key, the server's page, and backups. The pods do not
+# share their visitors and keys, so a repeat counts again unless it reaches the same pod. The client takes the pods'
+# own addresses instead: see docs/operations.md#kubernetes.
 apiVersion: v1
 kind: Service
 metadata:
-  name: g-counter
+  name: g-counter-first
+  labels: { app: g-counter }
+spec:
+  selector: { app: g-counter, statefulset.kubernetes.io/pod-name: g-counter-0 }
+  ports: [{ name: http, port: 80, targetPort: http }]
+---
+# For reads and views, which go on while any pod is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: g-counter-any
   labels: { app: g-counter }
 spec:
   selector: { app: g-counter }
-  # These servers do not share idempotency keys, so a request that a browser or a proxy repeats can count twice if it
-  # reaches another pod. Session affinity makes that much rarer, but an ingress that routes straight to the pods bypasses
-  # it. For exact counts, see docs/client.md#several-disks-behind-one-address.
+  # Session affinity lets a caller read its own increments, and makes it much rarer that a request which a browser or a
+  # proxy repeats counts at two pods. An ingress that routes straight to the pods bypasses it. For exact counts, see
+  # docs/client.md#several-disks-behind-one-address.
   sessionAffinity: ClientIP
   ports: [{ name: http, port: 80, targetPort: http }]
 ---
