@@ -76,6 +76,61 @@ test.each(['explain', 'simulate', 'compare', 'replay'])(
   },
 );
 
+describe.each([
+  'test --challenge 4 ./my-node',
+  'test --challenge=4 ./my-node',
+  'test ./my-node --challenge 4',
+  'test -w g-counter --bin ./my-node --challenge=4 -- --fast',
+])('with the arguments "%s", which only the workbench understands', (command) => {
+  const args = command.split(' ');
+  const path = project(command.replaceAll('/', ' '));
+  const run = (env: Record<string, string>): SpawnSyncReturns<string> =>
+    spawnSync(join(path, 'maelstrom.sh'), args, {
+      cwd: directory,
+      encoding: 'utf8',
+      env: { ...process.env, ENGINE: '', MAELSTROM: launcher('maelstrom'), ...env },
+    });
+
+  test.each([
+    ['', 'Maelstrom has no --challenge'],
+    ['workbench', 'selected by ENGINE'],
+  ])(
+    'the script names the workbench as its engine if ENGINE is %j, even if MAELSTROM is set',
+    (ENGINE, why) => {
+      expect(run({ ENGINE })).toMatchObject({
+        status: 7,
+        stdout: `engine: the built-in workbench (${why})\n${args.map((each) => `<${each}>\n`).join('')}`,
+      });
+    },
+  );
+
+  test('the script runs nothing with ENGINE=maelstrom, and says where the flags for Maelstrom are', () => {
+    const { status, stdout, stderr } = run({ ENGINE: 'maelstrom' });
+    expect([status, stdout]).toEqual([2, '']);
+    expect(stderr).toMatch(/^maelstrom\.sh: Maelstrom has no --challenge; .*\n$/);
+    expect(stderr).toContain(`${realpathSync(path)}/docs/course.md#on-maelstrom\n`);
+  });
+
+  test('the script runs nothing if ENGINE is misspelled', () => {
+    expect(run({ ENGINE: 'Maelstrom' })).toMatchObject({ status: 2, stdout: '' });
+  });
+});
+
+test('the script leaves a --challenge after -- to the node, and runs the test on Maelstrom', () => {
+  const env = { ENGINE: 'maelstrom', MAELSTROM: launcher('maelstrom') };
+  expect(script(env, 'test', '-w', 'echo', '--', '--challenge', '1').stdout).toMatch(/^engine: Maelstrom /);
+});
+
+test.each(['explain', 'compare'])(
+  'the script runs %s --challenge on the workbench even with ENGINE=maelstrom, and adds nothing to its output',
+  (command) => {
+    const file = join(project(`${command} of a stage`), 'maelstrom.sh');
+    const env = { ...process.env, ENGINE: 'maelstrom' };
+    const { stdout } = spawnSync(file, [command, '--challenge', '4'], { encoding: 'utf8', env });
+    expect(stdout).toBe(`<${command}>\n<--challenge>\n<4>\n`);
+  },
+);
+
 /**
  * Creates a fake checkout that is installed and built, with a workbench that prints its arguments. Returns its path.
  */
@@ -231,7 +286,8 @@ describe('when it is called from outside its checkout', () => {
       expect(testedFrom([], 'link', 'test', '--bin', 'bin/g-counter')).toBe('');
     });
 
-    test.each(['', 'test -w echo', 'test --challenge 5b ./my-node', 'serve'])(
+    const ofWorkbench = ENGINE === 'workbench' ? ['test --challenge 5b ./my-node'] : [];
+    test.each(['', 'test -w echo', ...ofWorkbench, 'serve'])(
       `the script runs the arguments "%s" in the caller's folder, so that store/ is there`,
       (command) => {
         const path = project(`paths of ${command.replaceAll('/', ' ')} on ${ENGINE}`);

@@ -18,6 +18,7 @@ import { tlsFlags } from '../../src/server/commands/tls-files.ts';
 import type { Flags } from '../../src/common/cli/settings.ts';
 import { explainFlags } from '../../src/workbench/commands/explain-command.ts';
 import { REMEDIES } from '../../src/workbench/causes/remedies.ts';
+import { courseFlags, stageNames, stagesNamed } from '../../src/workbench/challenges/course.ts';
 import { serveFlags } from '../../src/workbench/commands/serve-command.ts';
 import { etcdOnlyFlags, peersOnlyFlags } from '../../src/workbench/commands/server-run-options.ts';
 import { searchFlags } from '../../src/workbench/commands/simulate-command.ts';
@@ -220,6 +221,16 @@ test.each(pages)(
     await expect(written).toMatchFileSnapshot(resolve(path));
   },
 );
+
+test('docs/course.md gives Maelstrom the same flags for each stage that test --challenge uses', () => {
+  const listed = rowsOf(textOf('docs/course.md'))
+    .filter(({ cells }) => cells.has('flags for Maelstrom'))
+    .map(({ cells }) => [cells.get('stage'), cells.get('flags for Maelstrom')]);
+  const used = stageNames.flatMap((name) =>
+    stagesNamed(name).map((stage) => [name, `\`-w ${stage.workloads[0]} ${courseFlags(stage).join(' ')}\``]),
+  );
+  expect(listed).toEqual(used);
+});
 
 // The API
 
