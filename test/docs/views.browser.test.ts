@@ -108,7 +108,8 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
       '/next': SCRIPT,
       '/uncached': `${SCRIPT}${BADGE}${HELPERS}<a href="/uncached-next">next</a>`,
       '/uncached-next': `${SCRIPT}${BADGE}`,
-      '/with-image': `${SCRIPT}${BADGE}<img src="${url}/views/views%2Fwith-image.svg">`,
+      '/plain': `${SCRIPT}${BADGE}`,
+      '/draft': `${HELPERS}<script>${script.replace(url, 'http://count.example.org')}</script>${BADGE}`,
       '/after-file': SCRIPT,
       '/names': `<script>const path = 1, badge = 2, decoded = 3; let before; before = Object.getOwnPropertyNames(globalThis)</script>
         ${SCRIPT}<script>const SERVER = 4, views = 5, count = 6;
@@ -204,11 +205,26 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
     await step(`push('/uncached-pushed')`, [4, 3, 1]);
   });
 
-  test('requests the plain URL for an ordinary first view, so that an <img> of the same badge does not count again', async () => {
-    const { page, requests } = await visit('/with-image');
-    expect(await viewsOf('/with-image')).toBe(1);
-    expect(requests).toEqual([expect.stringMatching(/with-image\.svg$/)]);
+  test('requests the plain URL for an ordinary first view, so that a service worker caches no image for each visit', async () => {
+    const { page, requests } = await visit('/plain');
+    expect(await viewsOf('/plain')).toBe(1);
+    expect(requests).toEqual([expect.stringMatching(/plain\.svg$/)]);
     await page.close();
+  });
+
+  test('counts nothing and shows no badge on localhost if the server is elsewhere, and the console says why', async () => {
+    const rule = `MAP count.example.org:80 127.0.0.1:${server.port}`;
+    const page = await (await launchChromium(`--host-resolver-rules=${rule}`)).newPage();
+    const lines: string[] = [];
+    page.on('console', (line) => {
+      if (line.type() === 'warning') lines.push(line.text());
+    });
+    page.on('pageerror', ({ message }) => void lines.push(message));
+    await page.goto(`${site}/draft`);
+    await page.evaluate(`push('/other-draft')`);
+    expect(await page.getByAltText('views').count()).toBe(0);
+    expect([await viewsOf('/draft'), await viewsOf('/other-draft')]).toEqual([0, 0]);
+    expect(lines).toEqual([expect.stringContaining('development copy')]);
   });
 
   test('counts a prerendered page only when it is opened', async () => {
