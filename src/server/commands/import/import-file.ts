@@ -19,7 +19,7 @@ import type { RemoteServer } from '../../http/remote-server.ts';
 import { confirm } from './confirmation.ts';
 import { type Counts, countsOf } from './counts/counts.ts';
 import { MARKS } from './counts/numbers.ts';
-import { BadFile, shown } from './counts/table.ts';
+import { BadFile, shown, some } from './counts/table.ts';
 import { readBytes, STDIN, textOf } from './counts/text.ts';
 import { type Change, type Plan, planImport } from './import-plan.ts';
 import { prefixFlag, withoutVariable } from '../url-command.ts';
@@ -183,8 +183,6 @@ function summaryOf({ changes, source }: Plan): string {
   const valueGrowth = changes.reduce((sum, { before, after }) => sum + BigInt(after - before), 0n);
   return `${valueGrowth} to ${some(changes.length, 'counter')}, as the source ${source}`;
 }
-
-const some = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
 const say = (line: string): void => void stdout.write(`${wrap(line).join('\n')}\n`);
 

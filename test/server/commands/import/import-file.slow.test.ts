@@ -47,7 +47,7 @@ test('--dry-run shows the changes without making them, and importing the same co
   await server.increment('v/a', 2);
   const file = 'path,count\n/a,5\n/a,1\n/b,7\n/c,0\n';
   expect((await importing(server, file, '--prefix', 'v', '--dry-run')).stdout).toMatch(
-    /3 keys\nunchanged: 1 key with a count of 0\n {2}"v\/b": 0 -> 7\n {2}"v\/a": 2 -> 8\n.*\nwould add 13 to 2 counters/,
+    /3 keys\nunchanged: 1 key with a count of 0\n {2}"v\/b": 0 -> 7\n {2}"v\/a": 2 -> 8\nwould add 13 to 2 counters/,
   );
   expect(await valuesOf(server)).toEqual({ 'v/a': 2 });
   expect((await importing(server, file, '--prefix', 'v')).status).toBe(0);
@@ -59,6 +59,20 @@ test('--dry-run shows the changes without making them, and importing the same co
   expect(await valuesOf(server)).toEqual({ 'v/a': 8, 'v/b': 8 });
   // The source's name must never change, or a later version would not recognize this import and would count it twice.
   expect([...(await server.sync('v/a')).keys()]).toContain('d7e16e27~imported');
+});
+
+test('a nightly import with --paths goes on after a visit to an invalid path, and says what it leaves out', async () => {
+  const server = await startServer();
+  const flags = ['--paths', '--prefix', 'views', '--source', 'old'];
+  await importing(server, 'path,views\n/tea,5\n/fog,9\n', ...flags);
+  const file = `path,views\n/tea,8\n/fog,11\n/${'x'.repeat(300)},3\n`;
+  const expected = {
+    status: 0,
+    stdout: expect.stringMatching(/2 rows, 2 keys; 1 row left out\n[^]*left out 1 row with 3 views/),
+  };
+  expect(await importing(server, file, ...flags, '--update', '--dry-run')).toMatchObject(expected);
+  expect(await importing(server, file, ...flags, '--update')).toMatchObject(expected);
+  expect(await valuesOf(server)).toEqual({ 'views/tea': 8, 'views/fog': 11 });
 });
 
 test('a second file with the same keys is refused until --source says whether it adds to the first import or updates it', async () => {

@@ -4,6 +4,7 @@ import { nameFault } from '../../../../common/crdt/names.ts';
 import { chooseColumns, type ColumnOptions, type Columns, isSameName, labelOf, ownFirst } from './columns.ts';
 import { csvTable } from './csv.ts';
 import { EncodedKeys } from './encoded-keys.ts';
+import { InvalidPaths } from './invalid-paths.ts';
 import { type JsonOptions, jsonTable, looksLikeJson } from './json.ts';
 import { CountReader, type Mark } from './numbers.ts';
 import { keyOfPath, looksLikePath } from './paths.ts';
@@ -25,7 +26,7 @@ export interface Counts {
   /** The count for each key, summed over the rows that have the key. The keys are in the order of the file. */
   readonly byKey: ReadonlyMap<string, number>;
   readonly rows: number;
-  /** The number of rows that `--skip-empty` left out because they have no key or no count. */
+  /** The number of rows that are left out: empty ones with `--skip-empty`, and invalid paths with `--paths`. */
   readonly skipped: number;
   /** Whether the file has the form of a server's export. */
   readonly isExport: boolean;
@@ -69,6 +70,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   const sharedKeys = new SharedKeys(table, columns);
   const totalRows = new TotalRows();
   const subtotals = new Subtotals();
+  const invalidPaths = new InvalidPaths();
   let rows = 0;
   let skipped = 0;
   for (const { line, cells } of table.rows()) {
@@ -87,6 +89,12 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     }
     const key = keyOf(name, line, options);
     const count = reader.read(cell, line);
+    if (key === undefined) {
+      skipped++;
+      invalidPaths.add(String(name), count, line);
+      totalRows.addLeftOutPath(count);
+      continue;
+    }
     const earlier = byKey.get(key);
     const sum = plus(earlier ?? 0, count);
     if (sum === undefined) {
@@ -118,6 +126,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   const remarks = [
     ...warningsOnLists(table, columns, options),
     ...warnings,
+    ...invalidPaths.lines(),
     ...keyRemarks.lines(),
     ...(encodedKeys?.lines() ?? []),
   ];
@@ -152,10 +161,10 @@ function exportedTotalsOf(table: Table): Counts['exportedTotals'] {
 }
 
 /**
- * Returns the counter key for a cell, after applying `--prefix` and `--paths`. Throws a BadFile if the key is
- * invalid.
+ * Returns the counter key for a cell, after applying `--prefix` and `--paths`. With `--paths`, returns undefined for a
+ * path whose key is invalid, so that its row is left out. Throws a BadFile for any other invalid key.
  */
-function keyOf(cell: Cell, line: number, { prefix = '', paths = false }: KeyOptions): string {
+function keyOf(cell: Cell, line: number, { prefix = '', paths = false }: KeyOptions): string | undefined {
   // A JSON number above 2^53 - 1 has been rounded by the parser, so it may not be the key that the file has.
   if (typeof cell === 'number' && !Number.isSafeInteger(cell)) {
     throw new BadFile(
@@ -165,13 +174,13 @@ function keyOf(cell: Cell, line: number, { prefix = '', paths = false }: KeyOpti
   }
   const name = String(cell);
   const key = paths ? keyOfPath(prefix, name) : prefix + name;
-  if (key === undefined)
-    throw new BadFile(`${shown(name)} is not a valid URL: correct or remove the row`, line);
+  if (key === undefined) return undefined;
   const fault = nameFault(key);
   if (fault === undefined) return key;
-  const isEncoded = looksLikePath(name) && !/\p{Cc}/u.test(name) && !nameFault(keyOfPath(prefix, name) ?? '');
-  const remedy = isEncoded
-    ? 'add --paths, which decodes paths and drops queries'
+  const isPath = looksLikePath(name);
+  if (isPath && paths) return undefined;
+  const remedy = isPath
+    ? 'add --paths, which decodes paths, drops queries, and leaves out paths that are still invalid'
     : 'correct or remove the row';
   throw new BadFile(`the key ${shown(key)} ${fault}: ${remedy}`, line);
 }

@@ -18,7 +18,6 @@ export class KeyRemarks {
   readonly #paths: boolean;
   #first: string | undefined;
   #areNumbers = true;
-  #hasPaths = false;
   #nonPath: string | undefined;
   /** A key that begins with a letter or digit, and so needs a separator after the prefix. */
   #word: string | undefined;
@@ -39,9 +38,7 @@ export class KeyRemarks {
   add(name: string, key: string): void {
     this.#first ??= name;
     this.#areNumbers &&= /^\d+$/.test(name);
-    if (looksLikePath(name)) {
-      this.#hasPaths = true;
-    } else {
+    if (!looksLikePath(name)) {
       this.#nonPath ??= name;
       if (/^[\p{L}\p{N}]/u.test(name)) this.#word ??= name;
       if (!this.#paths) return;
@@ -97,8 +94,6 @@ export class KeyRemarks {
           ? `If your pages use that script, add --paths, which turns ${conversion}`
           : `--paths turns ${conversion}, but it also adds up ${this.#collision}, so do not use it if those are different pages`;
       lines.push(`warning: views.js would not count under ${this.#unconverted} of these keys. ${advice}`);
-    } else if (this.#hasPaths) {
-      lines.push('the paths already match the keys of views.js, so --paths is not needed');
     }
     if (this.#word !== undefined && /[\p{L}\p{N}]$/u.test(this.#prefix)) {
       lines.push(

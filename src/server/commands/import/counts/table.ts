@@ -123,6 +123,10 @@ export function shown(cell: Cell): string {
   return `"${printable(text.length > MAX_SHOWN ? `${text.slice(0, half)}…${text.slice(-half)}` : text)}"`;
 }
 
+/** Returns a number with its noun, such as "1 row" or "2 rows". */
+export const some = (count: number | bigint, noun: string): string =>
+  `${count} ${noun}${Number(count) === 1 ? '' : 's'}`;
+
 /** The maximum number of tables, JSON parts, columns or rows that a refusal lists. */
 export const MAX_LISTED = 20;
 

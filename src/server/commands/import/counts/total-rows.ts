@@ -45,17 +45,25 @@ export class TotalRows {
   add(row: CountedRow): void {
     const { name, count } = row;
     if (count === 0) return;
-    this.#sum += count;
-    this.#rowsAboveZero++;
     this.#largest = larger(this.#largest, row);
-
     const isTotal = TOTAL_LABEL.test(name);
     if (isTotal) this.#largestTotal = larger(this.#largestTotal, row);
-    else this.#largestOtherCount = Math.max(this.#largestOtherCount, count);
     if ((isTotal || SUBTOTAL_LABEL.test(name)) && this.#labeled.length < MAX_LISTED) this.#labeled.push(row);
+    const isPath = looksLikePath(name);
+    if (!isPath) this.#largestNonPath = larger(this.#largestNonPath, row);
+    this.#addCount(count, isTotal, isPath);
+  }
 
-    if (looksLikePath(name)) this.#largestPathCount = Math.max(this.#largestPathCount, count);
-    else this.#largestNonPath = larger(this.#largestNonPath, row);
+  /** Takes the count of a path that is not imported. A total includes that count, but the row cannot count twice itself. */
+  addLeftOutPath(count: number): void {
+    if (count > 0) this.#addCount(count, false, true);
+  }
+
+  #addCount(count: number, isTotal: boolean, isPath: boolean): void {
+    this.#sum += count;
+    this.#rowsAboveZero++;
+    if (!isTotal) this.#largestOtherCount = Math.max(this.#largestOtherCount, count);
+    if (isPath) this.#largestPathCount = Math.max(this.#largestPathCount, count);
   }
 
   /**

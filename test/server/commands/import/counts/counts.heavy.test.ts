@@ -536,7 +536,6 @@ test.each([
 test.each<[file: string, options: ReadOptions, remark: string]>([
   ['/a/,5\n/b,6\n', { prefix: 'v' }, 'under 1 of these keys'],
   ['/a,5\n', { prefix: 'v/' }, '--paths, which turns "v//a" into "v/a"'],
-  ['/a,5\n', {}, '--paths is not needed'],
   ['/?p=1,5\n/?p=2,6\n', {}, 'also adds up "/?p=1" and "/?p=2"'],
   ['http://a.example/x,5\nhttp://b.example/x,6\n', { paths: true }, 'become one counter'],
   ['/a,5\n(not set),3\n', { paths: true }, 'neither a path nor a URL'],
@@ -547,6 +546,109 @@ test.each<[file: string, options: ReadOptions, remark: string]>([
   expect(countsOf(file, options).remarks).toContainEqual(expect.stringContaining(remark));
   expect(overcountsIn(file, options)).toBe('');
 });
+
+test('without a prefix, import does not claim that paths match the keys of views.js, which has a prefix', () => {
+  expect(countsOf('/tea,5\n').remarks).toEqual([]);
+});
+
+const LONG_PATH = `/${'x'.repeat(300)}`;
+const PATHS = { paths: true, prefix: 'views' };
+
+describe.each([
+  ['is too long', LONG_PATH],
+  ['is too long only with the prefix', `/${'x'.repeat(251)}`],
+  ['has too many bytes', `/${'%E8%8C%B6'.repeat(90)}`],
+  ['is a URL that is too long', `https://example.org${LONG_PATH}`],
+  ['has an encoded NUL', '/a%00b'],
+  ['has an encoded line break', '/a%0D%0Ab'],
+  ['has a control character', '/a\x1b[2Jb'],
+  ['has a control character beyond ASCII', '/a\x9bb'],
+  ['is a URL with an invalid host', 'https://exa mple.org/tea'],
+  ['is a URL with an invalid port', 'http://example.org:99999/tea'],
+])('with --paths, a row whose path %s', (_, path) => {
+  const pairs = [
+    [path, 2],
+    ['/tea', 2],
+    ['/fog', 1],
+  ] as const;
+  const lines = pairs.map((pair) => `${pair.join()}\n`).join('');
+  const objects = pairs.map(([url, views]) => ({ url, views }));
+  const visits = pairs.flatMap(([url, views]) => Array.from({ length: views }, () => url));
+
+  test.each<Case>([
+    ['CSV with a header', `path,views\n${lines}`],
+    ['CSV without a header', lines],
+    ['a JSON object of counts', JSON.stringify(Object.fromEntries(pairs))],
+    ['a JSON list of pairs', JSON.stringify(pairs)],
+    ['a nested JSON list of objects', JSON.stringify({ results: objects })],
+    ['JSON Lines', objects.map((each) => JSON.stringify(each)).join('\n')],
+    ['CSV with a row for each visit', `path\n${visits.join('\n')}\n`, { countRows: true }],
+    ['JSON with a row for each visit', JSON.stringify(visits.map((url) => ({ url }))), { countRows: true }],
+  ])('is left out of %s, with a warning that does not stop a script', (_format, file, options) => {
+    const counts = countsOf(String(file), { ...PATHS, ...options });
+    const rows = options?.countRows ? 2 : 1;
+    expect(Object.fromEntries(counts.byKey)).toEqual({ 'views/tea': 2, 'views/fog': 1 });
+    expect(counts).toMatchObject({ skipped: rows, overcountWarnings: [] });
+    expect(counts.remarks).toEqual([
+      expect.stringMatching(new RegExp(`^warning: left out ${rows} rows? with 2 views\\b\\P{Cc}*$`, 'u')),
+    ]);
+  });
+});
+
+describe('a path whose key is invalid', () => {
+  test('is named in the warning with its line, if it is the first of several', () => {
+    const { remarks } = countsOf('path,views\n/tea,5\n/a%00,"1,200"\n/b%00,34\n', PATHS);
+    expect(remarks.join()).toMatch(/2 rows with 1234 views.*"\/a%00" in line 3/);
+  });
+
+  test('leaves nothing to import if it is the only row', () => {
+    expect(read(`${LONG_PATH},1\n`, PATHS)).toEqual({});
+  });
+
+  test('still has to have a valid count', () => {
+    expect(read(`/tea,5\n${LONG_PATH},1.2k\n`, PATHS)).toMatch(/^2: .*is not a count/);
+  });
+
+  test('is part of the sum that reveals a row of totals', () => {
+    expect(overcountsIn(`/tea,5\n${LONG_PATH},4\n/all,9\n`, PATHS)).toMatch(/^"\/all" .* equals the sum/);
+  });
+
+  test('is one of the other rows that a row with the label "Total" is refused for', () => {
+    expect(read(`path,views\n${LONG_PATH},4\nTotal,4\n`, PATHS)).toMatch(/^3: "Total" is labeled as a total/);
+  });
+
+  test('is one of the paths that reveal a total which is not a path', () => {
+    expect(overcountsIn(`path,views\n${LONG_PATH},4\nAll,4\n`, PATHS)).toMatch(/^"All" .* is not a path/);
+  });
+
+  test.each([`${LONG_PATH},9`, `${LONG_PATH} Total,2`])(
+    'is never taken for a total itself, because it is not imported (case %$)',
+    (row) => {
+      expect(overcountsIn(`/tea,5\n/fog,4\n${row}\n`, PATHS)).toBe('');
+    },
+  );
+
+  test.each([LONG_PATH, `/tea?${'x'.repeat(300)}`, '/a\x1bb', `https://example.org${LONG_PATH}`])(
+    'is refused without --paths, and the refusal suggests that flag, with which the import succeeds (case %$)',
+    (path) => {
+      const file = `path,views\n/fog,5\n${path},1\n`;
+      expect(read(file)).toMatch(/^3: the key .* add --paths/);
+      expect(read(file, PATHS)).toMatchObject({ 'views/fog': 5 });
+    },
+  );
+});
+
+test.each<[text: string, options: ReadOptions]>([
+  ['long words '.repeat(40), PATHS],
+  ['a\x1bb', PATHS],
+  ['long words '.repeat(40), {}],
+])(
+  'an invalid key that is not a path is refused, because its column may be wrong (case %$)',
+  (text, options) => {
+    const refusal = read(`text,views\nshort,5\n${text},9\n`, options);
+    expect(refusal).toMatch(/^3: the key .*: correct or remove the row$/);
+  },
+);
 
 test('import decodes a file with --encoding, unless the file has a byte order mark', () => {
   expect(read(Buffer.from('/\x80é,5', 'latin1'), {}, 'windows-1252')).toEqual({ '/€é': 5 });
