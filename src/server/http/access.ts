@@ -121,10 +121,12 @@ function grantOf({ tokens }: Access, { headers }: IncomingMessage, query = ''): 
     throw new ApiError(
       'unauthorized',
       'the main token is not accepted in the query, because URLs end up in logs: send it in the header Authorization: Bearer TOKEN',
+      { token: 'invalid' },
     );
   }
   if (grant !== undefined) return grant;
-  throw new ApiError('unauthorized', presented === '' ? TOKEN_IS_MISSING : 'the token is wrong');
+  if (presented === '') throw new ApiError('unauthorized', TOKEN_IS_MISSING);
+  throw new ApiError('unauthorized', 'the token is wrong', { token: 'invalid' });
 }
 
 const tokenIn = (query: string): string =>

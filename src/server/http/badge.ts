@@ -147,6 +147,7 @@ export const countView = route('GET /views/{key}.svg', {
       throw new ApiError(
         'forbidden',
         `views of ${JSON.stringify(key)} are not counted, because the key does not begin with a prefix from --count-views`,
+        { token: 'irrelevant' },
       );
     }
     // Treat an idempotency key like a visitor id. This route needs no token, so anybody could otherwise fill the table

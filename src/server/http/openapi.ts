@@ -275,7 +275,8 @@ const headers: Readonly<Record<string, Schema>> = {
     schema: { type: 'integer', minimum: 1 },
   },
   'WWW-Authenticate': {
-    description: 'The authentication scheme for sending the token.',
+    description:
+      'The authentication scheme for sending the token. It has `error="invalid_token"` if the token is wrong, and `error="insufficient_scope"` if a restricted token does not permit the request.',
     schema: { type: 'string', pattern: '^Bearer ' },
   },
   'Accept-Encoding': {

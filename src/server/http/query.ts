@@ -59,7 +59,7 @@ export function queryFrom(search: string, declared: Parameters = {}, isStrict = 
   return values;
 }
 
-/** A strict query has a parameter that its route does not take. The server also logs the message. */
+/** A strict query has a parameter that its route does not take. The server logs that this has happened. */
 export class UnknownParameterError extends ApiError {
   constructor(word: string, declared: Parameters) {
     super(
