@@ -324,7 +324,7 @@ test('while the network drops messages, a run keeps waiting until a timer sends 
   }).toEqual({ loop: false, endOfLoop: false, repetition: false, newValue: true });
 });
 
-test('a dropped poll counts as a dropped retry if the same poll has only arrived before the latest request', async () => {
+test('the network reports a dropped retry if it drops a message from a timer, even if an equal message arrived before the latest client request', async () => {
   const { network, isSilencedAfter } = endlessNetwork();
   const [poll, loop] = [1, 2];
   await isSilencedAfter(0, poll);

@@ -102,8 +102,12 @@ export const outgrowsCopy = (
   (theirs.nodes.get(nodeId) ?? 0) > (ours.get(nodeId) ?? 0);
 
 /**
- * Gives this directory's own total its plain name back. Another server can have stored that total under the name of its
- * source, as release 2.0.0 advised, and the total would count twice if it returned under that name.
+ * Returns the totals of an incoming merge, in which a total that is named after this directory's source is renamed to the
+ * plain node id.
+ *
+ * Other servers can hold this directory's total under that name, because the manual of release 2.0.0 advised merging it
+ * that way. Suppose that this directory has `{"node-1": 5}`, and such a server sends `{"node-1~q83vEjRWeJA1": 5}`. Both
+ * are the same five increments, but totals with different names add up, so the value would become 10.
  */
 export function withOwnName(
   { nodeId }: Identity,
