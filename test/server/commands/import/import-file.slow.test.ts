@@ -65,10 +65,10 @@ test('a nightly import with --paths goes on after a visit to an invalid path, an
   const server = await startServer();
   const flags = ['--paths', '--prefix', 'views', '--source', 'old'];
   await importing(server, 'path,views\n/tea,5\n/fog,9\n', ...flags);
-  const file = `path,views\n/tea,8\n/fog,11\n/${'x'.repeat(300)},3\n`;
+  const file = `path,views\n/tea,8\n/fog,11\n/${'x'.repeat(300)},4\n`;
   const expected = {
     status: 0,
-    stdout: expect.stringMatching(/2 rows, 2 keys; 1 row left out\n[^]*left out 1 row with 3 views/),
+    stdout: expect.stringMatching(/2 rows, 2 keys; 1 row left out\n[^]*left out 1 row with 4 views/),
   };
   expect(await importing(server, file, ...flags, '--update', '--dry-run')).toMatchObject(expected);
   expect(await importing(server, file, ...flags, '--update')).toMatchObject(expected);
