@@ -36,7 +36,8 @@ services:
         NODE_IMAGE: ${NODE_IMAGE:-node:24-bookworm-slim}
     environment:
       <<: *environment
-      NODE_ID: node-1
+      # A restore sets FIRST_NODE_ID in deploy/.env if the cluster begins with the backup of a standalone server.
+      NODE_ID: ${FIRST_NODE_ID:-node-1}
       # Advertise the host name to peers, because a container may get a different IP address when it restarts.
       ADVERTISE: node-1:8080
     ports: ['127.0.0.1:${PORT_1:-8081}:8080']

@@ -1,7 +1,9 @@
 /** Reads the procedures for Docker and Compose from the manual, and runs them, also with an operator's mistakes. */
 import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { CHECK, Operator, commandsUnder, installedEnv } from '../support/docs/operator.ts';
+import { copyServedBy } from '../support/docs/terminal.ts';
 import { eventually, until } from '../support/eventually.ts';
 import {
   Container,
@@ -17,7 +19,7 @@ import { freeBasePort } from '../support/process/servers.ts';
 
 const [CHECK_TOKENS] = commandsUnder('operations.md', 'Replacing the main token');
 const [BACK_UP] = commandsUnder('backups.md', 'Take a backup');
-const [SERVE_BACKUP] = commandsUnder('backups.md', 'Check a backup');
+const [SERVE_BACKUP, SERVE_IN_DOCKER = 'false'] = commandsUnder('backups.md', 'Check a backup');
 const [MERGE_BACKUP] = commandsUnder('backups.md', 'Merge a backup into a cluster');
 const [RESTORE_INTO, IN_DOCKER, IN_COMPOSE] = commandsUnder('backups.md', 'Restore under Docker or Compose');
 const [EXPORT, MERGE = 'false'] = commandsUnder('etcd.md', 'Back up and restore under Compose');
@@ -96,8 +98,7 @@ async function start(deployment: typeof DOCKER) {
   const merge = async (backup: string) => {
     const env = { ...installedEnv(), backup };
     const server = new Program('sh', ['-c', SERVE_BACKUP], { cwd: operator.directory, env, isGroup: true });
-    const copy = await server.until(() => /"serving (http:[^"]+)"/.exec(server.stderr)?.[1]);
-    const variables = { copy, url: urls[0] ?? '', token: token() };
+    const variables = { ...(await copyServedBy(server)), url: urls[0] ?? '', token: token() };
     await operator.follow(deployment.install.at(-1) ?? 'false');
     await eventually(async () => {
       expect(await first.peers()).toHaveLength(urls.length - 1);
@@ -191,6 +192,61 @@ describe.skipIf(DOCKER.missing !== undefined)(
       await add(7);
       expect(await operator.follow(COMPOSE.restore, { backup })).toContain("of node 'node-3'");
       await allHave(107);
+    });
+
+    test('the copy that checks a backup needs the token that it prints', async () => {
+      const { operator, urls, backUp } = await start(DOCKER);
+      const backup = await backUp();
+      await operator.loseMachine();
+      const serve = SERVE_IN_DOCKER.replace('--rm', '--rm --name counter').replace(':8090', ':8080');
+      const served = operator.attempt(serve, { backup });
+      const token = await until(async () => {
+        const { stdout } = await operator.attempt('docker logs counter');
+        return /^copy_token=(.+)\n/m.exec(stdout)?.[1];
+      });
+      await eventually(async () => {
+        const output = await operator.follow(CHECK, { url: urls[0] ?? '', token });
+        expect(output).toMatch(/"value":100,.*listing without a token: 401/s);
+      });
+      await operator.follow('docker stop counter');
+      expect(await served).toMatchObject({ status: 0 });
+    });
+
+    test('a single server grows into the Compose cluster with its visitors, which then survive the loss of its disk', async () => {
+      const { operator, urls, token, backUp } = await start(DOCKER);
+      const [url = ''] = urls;
+      const like = (once: string) =>
+        eventually(async () => {
+          const command = `gcurl -fsS -X POST "$url/counter/incr/likes?once=${once}"`;
+          return JSON.parse(await operator.follow(command, { url, token: token() })).new_value;
+        });
+      await like('ann');
+      const backup = await backUp();
+      await operator.follow('docker stop -t 15 counter');
+      await operator.follow(COMPOSE.install[0]);
+      operator.write(COMPOSE.tokenFile, token());
+      await operator.follow(COMPOSE.restore, { backup });
+      expect([await like('ann'), await like('bob')]).toEqual([101, 102]);
+      const third = `http://127.0.0.1:${Number(new URL(url).port) + 2}`;
+      await eventually(async () =>
+        expect(await operator.follow(CHECK, { url: third, token: token() })).toContain('"value":102,'),
+      );
+
+      await operator.follow(`docker compose --project-name g-counter --file deploy/compose.yaml rm --stop --force node-1
+        docker volume rm "$(docker volume ls --quiet --filter name=g-counter | grep node-1)"`);
+      await operator.follow(COMPOSE.restore, { backup });
+      await eventually(async () => expect(await like('ann')).toBe(102));
+    });
+
+    test("a cluster that has run refuses another server's backup, and keeps its counts and its node ids", async () => {
+      const backup = await start(DOCKER).then(async ({ operator, backUp }) =>
+        join(operator.directory, await backUp()),
+      );
+      const { operator, allHave } = await start(COMPOSE);
+      const { status, stderr } = await operator.attempt(COMPOSE.restore, { backup });
+      expect([status, stderr]).toEqual([1, expect.stringContaining('Merge the backup instead')]);
+      await operator.follow(COMPOSE.apply);
+      await allHave(100);
     });
 
     test('a merge of a backup keeps the increments that a server counted while its peers were down', async () => {

@@ -1,10 +1,9 @@
 /** Runs the manual's check of a server, and starts servers with the secrets that the manual and deploy/ create. */
-import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { CHECK, commandsUnder, FUNCTIONS, installedEnv, UNALIAS } from '../support/docs/operator.ts';
-import { add, startPrivate, Terminal, TOKEN } from '../support/docs/terminal.ts';
+import { add, hasOpenssl, opensslSuffix, startPrivate, Terminal, TOKEN } from '../support/docs/terminal.ts';
 import { Program, run, temporaryDirectory } from '../support/process/program.ts';
 import { startServer } from '../support/process/server-process.ts';
 import { nobody } from '../support/process/servers.ts';
@@ -113,9 +112,7 @@ const SET_UPS = [
   ],
 ];
 
-const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
-
-describe.skipIf(!hasOpenssl)(`a server logs no warning${hasOpenssl ? '' : ' (skipped: no openssl)'}`, () => {
+describe.skipIf(!hasOpenssl)(`a server logs no warning${opensslSuffix}`, () => {
   test.each(SET_UPS)('a server logs no warning with the secrets of %s', async (_, commands, flags) => {
     const script = `${commands}\nexec g-counter-server --port 0 --disable-discovery --max-connections 10 ${flags}`;
     const server = new Program('sh', ['-ec', script], { cwd: temporaryDirectory(), env: installedEnv() });

@@ -1,13 +1,20 @@
 /** Runs the steps of docs/backups.md for two disks that have counted under the same node id, against real servers. */
-import { cpSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parseJson } from '../../src/common/runtime/json.ts';
 import { commandsUnder } from '../support/docs/operator.ts';
-import { add, startPrivate, Terminal, urlOf, valuesAt, WITH_TOKEN } from '../support/docs/terminal.ts';
+import {
+  add,
+  copyServedBy,
+  hasOpenssl,
+  opensslSuffix,
+  startPrivate,
+  Terminal,
+  valuesAt,
+  WITH_TOKEN,
+} from '../support/docs/terminal.ts';
 import { eventually } from '../support/eventually.ts';
 import { objectFrom } from '../support/json.ts';
-import { temporaryDirectory } from '../support/process/program.ts';
-import { type ServerProcess, startServer } from '../support/process/server-process.ts';
+import type { ServerProcess } from '../support/process/server-process.ts';
 
 const SUMS = { smaller: 130, larger: 90, same: 80, first: 7, 'second/a,b': 9, visits: 500 };
 
@@ -26,33 +33,42 @@ const register = (server: ServerProcess, { port }: ServerProcess) =>
 
 /** Serves a copy of the stopped server `unused`, and adds its counts to `used` twice, which must be harmless. */
 async function followSteps(used: ServerProcess, unused: ServerProcess, met: string): Promise<void> {
-  const [, commands = ''] = commandsUnder('backups.md', 'Two disks with the same node id');
-  const dataDir = temporaryDirectory();
-  cpSync(unused.dataDir, dataDir, { recursive: true, filter: (path) => !path.endsWith('cluster.json') });
-  const variables = { copy: urlOf(await startServer({ dataDir })), name: 'second-disk', met };
+  const [serve, commands = ''] = commandsUnder('backups.md', 'Two disks with the same node id');
+  const terminal = new Terminal();
+  const copy = terminal.start(serve.replace('old-data', '"$unused"'), { unused: unused.dataDir });
+  const variables = { ...(await copyServedBy(copy)), name: 'second-disk', met };
+  expect((await fetch(`${variables.copy}/counters`)).status).toBe(401);
   for (let n = 0; n < 2; n++)
-    expect(await new Terminal().paste(used, commands, variables)).toMatchObject({ status: 0 });
+    expect(await terminal.paste(used, commands, variables)).toMatchObject({ status: 0 });
+  await copy.kill('SIGINT');
+  expect(terminal.temporaryFiles).toEqual([]);
 }
 
-test('the steps add up all counts of two disks whose servers have never had a peer', async () => {
-  const [first, second] = await startBoth();
-  await second.kill('SIGTERM');
-  await followSteps(first, second, 'no');
-  expect(await valuesAt(first)).toEqual(SUMS);
-});
+test.skipIf(!hasOpenssl)(
+  `the steps add up all counts of two disks whose servers have never had a peer${opensslSuffix}`,
+  async () => {
+    const [first, second] = await startBoth();
+    await second.kill('SIGTERM');
+    await followSteps(first, second, 'no');
+    expect(await valuesAt(first)).toEqual(SUMS);
+  },
+);
 
-test('the steps count nothing twice that has passed through a third server, and keep an equal total once', async () => {
-  const [first, second] = await startBoth();
-  const third = await startPrivate('--node-id', 'third');
-  await register(second, third);
-  await eventually(async () => expect(await valuesAt(third)).toMatchObject({ larger: 70 }));
-  await add(second, { smaller: 5 });
-  await second.kill('SIGTERM');
-  await register(first, third);
-  await eventually(async () => expect(await valuesAt(first)).toMatchObject({ smaller: 105, larger: 90 }));
-  await followSteps(first, second, 'yes');
-  expect(await valuesAt(first)).toEqual({ ...SUMS, smaller: 135, same: 40 });
-});
+test.skipIf(!hasOpenssl)(
+  `the steps count nothing twice that has passed through a third server, and keep an equal total once${opensslSuffix}`,
+  async () => {
+    const [first, second] = await startBoth();
+    const third = await startPrivate('--node-id', 'third');
+    await register(second, third);
+    await eventually(async () => expect(await valuesAt(third)).toMatchObject({ larger: 70 }));
+    await add(second, { smaller: 5 });
+    await second.kill('SIGTERM');
+    await register(first, third);
+    await eventually(async () => expect(await valuesAt(first)).toMatchObject({ smaller: 105, larger: 90 }));
+    await followSteps(first, second, 'yes');
+    expect(await valuesAt(first)).toEqual({ ...SUMS, smaller: 135, same: 40 });
+  },
+);
 
 test('two servers that have merged some counters get all sums by renaming the totals of the refused counters', async () => {
   const [first, second] = await startBoth();

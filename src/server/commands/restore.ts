@@ -28,10 +28,13 @@ is still running.
 
 If the server has a token, add -H "Authorization: Bearer TOKEN" to curl below.
 
-Try it:
-  (set -C; umask 077; curl -f http://localhost:8080/backup > counters.backup) &&
-    g-counter-server restore restored < counters.backup &&
-    g-counter-server --data-dir restored --port 0 --disable-discovery`;
+Try it, on a temporary copy with a new token, until you press Ctrl-C:
+  curl -f http://localhost:8080/backup | sh -ec 'dir=$(mktemp -d)
+    trap "rm -r \\"\\$dir\\"" EXIT; trap exit HUP INT TERM
+    g-counter-server restore "$dir"
+    token=$(openssl rand -hex 32); echo "copy_token=$token"
+    TOKEN=$token g-counter-server --data-dir "$dir" --port 0 \\
+      --disable-discovery'`;
 
 /** The temporary name of the restored file until it has been verified and synced. */
 const INCOMPLETE = 'restoring.tmp';

@@ -1,13 +1,18 @@
 /** Pastes the manual's commands into a shell in a temporary directory, against servers that need a token even to read. */
-import { symlinkSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { readdirSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { counterFrom, listFrom, objectFrom } from '../json.ts';
-import { type Exit, run, temporaryDirectory } from '../process/program.ts';
+import { type Exit, Program, run, temporaryDirectory } from '../process/program.ts';
 import { jsonOf, type ServerProcess, startServer } from '../process/server-process.ts';
 import { FUNCTIONS, installedEnv } from './operator.ts';
 
 export const TOKEN = '0123456789abcdef'.repeat(4);
 export const WITH_TOKEN = { authorization: `Bearer ${TOKEN}` };
+
+/** The manual creates its secrets with openssl. */
+export const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
+export const opensslSuffix = hasOpenssl ? '' : ' (skipped: no openssl)';
 
 export const startPrivate = (...args: string[]): Promise<ServerProcess> =>
   startServer({ args, env: { TOKEN } });
@@ -28,12 +33,29 @@ export async function valuesAt(server: ServerProcess): Promise<Record<string, nu
   );
 }
 
+/** Resolves with the variables for a temporary copy, from the output of the commands that serve it. */
+export async function copyServedBy(program: Program): Promise<{ copy: string; copy_token: string }> {
+  const copy = await program.until(() => /"serving (http:[^"]+)"/.exec(program.stderr)?.[1]);
+  return { copy, copy_token: await program.until(() => /^copy_token=(.+)\n/m.exec(program.stdout)?.[1]) };
+}
+
 export class Terminal {
   readonly directory = temporaryDirectory();
   readonly #env = installedEnv();
 
   constructor() {
     symlinkSync(resolve('bin'), join(this.directory, 'bin'));
+  }
+
+  /** The files and directories that `mktemp` has created, and that still exist. */
+  get temporaryFiles(): string[] {
+    return readdirSync(this.#env['TMPDIR'] ?? '').filter((name) => name.startsWith('tmp.'));
+  }
+
+  /** Starts commands that keep running, in a process group, so that a signal acts like Ctrl-C. */
+  start(commands: string, variables: Readonly<Record<string, string>> = {}): Program {
+    const env = { ...this.#env, ...variables };
+    return new Program('sh', ['-c', commands], { cwd: this.directory, env, isGroup: true });
   }
 
   /** Runs commands with `url` and `token` set for this server, which also takes the place of localhost:8080. */
