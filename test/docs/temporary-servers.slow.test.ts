@@ -9,6 +9,8 @@ import { commandsUnder } from '../support/docs/operator.ts';
 import {
   add,
   copyServedBy,
+  hasOpenssl,
+  opensslSuffix,
   startPrivate,
   Terminal,
   TOKEN,

@@ -34,6 +34,7 @@ test.each([
   'disk-1.1.25-killed',
   'disk-1.1.25-stopped',
   'disk-2.0.0',
+  'disk-3.0.0',
 ])('the data directory %s opens with all its totals, and no retry counts again', (fixture) =>
   expectWhole(fixture, ['--data-dir', copyOf(`${fixture}/data`)]),
 );
