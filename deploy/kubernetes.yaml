@@ -29,7 +29,7 @@ spec:
   selector: { app: g-counter, statefulset.kubernetes.io/pod-name: g-counter-0 }
   ports: [{ name: http, port: 80, targetPort: http }]
 ---
-# For reads and views, which go on while any pod is ready.
+# For reads, views and other increments, which go on while any pod is ready.
 apiVersion: v1
 kind: Service
 metadata:

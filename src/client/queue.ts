@@ -41,9 +41,9 @@ export class Queue {
     if (entries === this.#visits?.item) this.#visits = undefined;
     if (entries.length > most) this.#join(this.#groups.unshift([]), entries.splice(most));
     if (limit >= Number.MAX_SAFE_INTEGER) return entries;
-    const [now = [], ...later] = withinLimit(entries, limit);
-    for (const group of later.toReversed()) this.#join(this.#groups.unshift([]), group);
-    return now;
+    const groups = withinLimit(entries, limit);
+    while (groups.length > 1) this.#join(this.#groups.unshift([]), groups.pop() ?? []);
+    return groups[0] ?? [];
   }
 
   /** Removes all calls, and returns them as the entries of batches. */

@@ -136,6 +136,31 @@ describe.each([ONCE, OWN_KEY, { ...ONCE, ...OWN_KEY }])('a call with %j', (optio
     expect(await clock.run(add('a', 1, options))).toBe(1);
   });
 
+  test('is dropped if it times out before its request turns out to have found no connection', async () => {
+    const { clock, server, pool, sender, add, pass, timed } = cluster();
+    await clock.run(add('b'));
+    server.outage = 'no connection';
+    server.delayMs = 10_000;
+    const calls = [3000, 12_000].map((timeoutMs) => add('a', 1, { ...options, timeoutMs }));
+    expect(await clock.run(Promise.all(calls))).toEqual(['unknown', 'unavailable']);
+    await pass(20_000);
+    const { checks } = server;
+    await pass(60_000);
+    expect(server.checks).toBe(checks);
+    pool.closing.abort();
+    expect(await timed(sender.flush())).toEqual([undefined, 0]);
+  });
+
+  test('does not lead the client to the first server on etcd', async () => {
+    const shared = { scope: 'store', store: new FakeStore() } as const;
+    const { clock, server, add, pass } = begin({ servers: [shared, shared] });
+    server.delayMs = 20;
+    await clock.run(add('a', 1, options));
+    await pass(100);
+    await clock.run(add('b'));
+    expect(server.asked).toEqual([]);
+  });
+
   test('delays the end of closing until the first server has counted it', async () => {
     const { clock, server, pool, sender, add, pass } = cluster();
     server.outage = 'no connection';
@@ -333,6 +358,18 @@ test.each([{}, ONCE, OWN_KEY])(
     expect(await timed(sender.flush())).toEqual([undefined, 0]);
   },
 );
+
+test('a plain call that the first server counts late does not lead the client back to that server', async () => {
+  const { clock, server, other, add, pass } = cluster();
+  await clock.run(add('a'));
+  server.outage = 'no request';
+  const late = add('a');
+  await pass(100);
+  await clock.run(add('b'));
+  server.outage = undefined;
+  await clock.run(late);
+  expect([await clock.run(add('b')), other.value('b')]).toEqual([2, 2]);
+});
 
 test('a client that uses neither option stays with the server that answered first, and does not check the first server again', async () => {
   const { clock, server, other, add, pass } = cluster();

@@ -85,6 +85,12 @@ test('every call that is not withdrawn leaves the queue exactly once, in a batch
   fc.assert(property, SETTINGS);
 });
 
+test('calls for one counter leave in the order of their arrival if a token limits the amount', () => {
+  const queue = new Queue();
+  for (const amount of [1, 2, 3, 4]) queue.add('likes', callOf(amount), undefined);
+  expect([1, 2, 3, 4].map(() => queue.take(MAX_ENTRIES, 1)[0]?.amount)).toEqual([1, 2, 3, 4]);
+});
+
 test('if a token limits the amount, the work for each call does not grow with the number of calls', () => {
   const readsPerCall = (count: number): number => {
     const queue = new Queue();
@@ -95,6 +101,20 @@ test('if a token limits the amount, the work for each call does not grow with th
     return reads / count;
   };
   expect(readsPerCall(1000)).toBeLessThan(1.1 * readsPerCall(100));
+});
+
+test('an entry that is being sent does not keep later entries in memory', () => {
+  const queue = new Queue();
+  const addAndTake = (n: number): Entry[] => {
+    queue.add(`${n}`.padEnd(250, 'x'), callOf(1, 'job'), undefined);
+    return queue.take();
+  };
+  queue.add('first', callOf(1, 'job'), undefined);
+  const sent = addAndTake(0);
+  const bytes = liveBytes();
+  for (let n = 1; n <= 10_000; n++) addAndTake(n);
+  expect((liveBytes() - bytes) / 10_000).toBeLessThan(100);
+  expect(sent).toMatchObject([{ key: 'first' }]);
 });
 
 describe.each([

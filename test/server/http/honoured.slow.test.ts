@@ -257,6 +257,12 @@ test.each([
   expect((await server.get(path)).status).toBe(200);
 });
 
+test('a read of many values never has their totals, which would make its size unlimited, even with include=nodes', async () => {
+  await server.increment('wide');
+  const { body } = await server.get('/counters/values?key=wide&include=nodes');
+  expect(JSON.parse(body)).toEqual({ counters: [{ key: 'wide', value: 1 }] });
+});
+
 test('the error for an invalid batch names the index of the invalid increment', async () => {
   const increments = [{ key: 'a' }, { key: 'b' }, { key: 'c', amount: 0 }];
   const answer = await server.post('/counters/incr', { increments });
