@@ -7,10 +7,11 @@
  * If the page does not learn the outcome, the increment may or may not have been counted. The user must not miss that,
  * so it is shown in a notice that belongs to no form or row, and stays until the user dismisses it.
  */
-import { ApiError, increment } from './api.ts';
+import { ApiError } from './api-error.ts';
+import { increment } from './api.ts';
 import { byId } from './dom.ts';
 import { formatCount } from './format.ts';
-import { reasonOf } from './reasons.ts';
+import { provesRefusal, reasonOf } from './reasons.ts';
 import { isCurrent, onTokenState, type TokenState, tokenState } from './token.ts';
 
 export interface AddForm {
@@ -55,7 +56,7 @@ export async function add(key: string, { amount: field, button, errors }: AddFor
     return 'added';
   } catch (error) {
     const what = describeIncrement(key, amount);
-    if (!(error instanceof ApiError && error.provesRefusal)) {
+    if (!(error instanceof ApiError && provesRefusal(error))) {
       unknownOutcomes.prepend(
         errorLine(`Adding ${what} may or may not have worked. Look at the counter before you add again.`),
       );

@@ -7,6 +7,7 @@
  */
 import { integer, list, members } from '../../common/runtime/decode.ts';
 import { parseJson } from '../../common/runtime/json.ts';
+import { ApiError, codeOf } from './api-error.ts';
 import { ClusterReply, CounterPage, SlotsReply } from './replies.ts';
 import {
   authorization,
@@ -29,35 +30,6 @@ const RETRY_FOR_MS = 5000;
 const INCREMENT_TIMEOUT_MS = 60_000;
 /** The timeout for checking a token. It is long, so that the user of a slow server still gets a verdict. */
 const CHECK_TIMEOUT_MS = 30_000;
-
-/** An error response from the server or a gateway. Any other error means that no valid response arrived. */
-export class ApiError extends Error {
-  /** The HTTP status. */
-  readonly status: number;
-  /** The error code, such as `no_space`. It is undefined if the body does not have the server's format. */
-  readonly code: string | undefined;
-
-  constructor(body: unknown, status: number) {
-    const { code, message } = members(members(body)['error'] ?? {});
-    super(typeof message === 'string' ? message : '');
-    this.status = status;
-    const hasOwnFormat = typeof message === 'string' && typeof code === 'string' && /^[a-z_]+$/.test(code);
-    this.code = hasOwnFormat ? code : undefined;
-  }
-
-  /** Whether the request has certainly changed nothing. An internal error or a gateway's error does not prove that. */
-  get provesRefusal(): boolean {
-    if (this.code === undefined || this.code === 'unknown_outcome') return false;
-    return this.status < 500 || this.status === 503;
-  }
-}
-
-/** Returns the error code of the server's response, or undefined if the server itself has not answered. */
-export const codeOf = (error: unknown): string | undefined =>
-  error instanceof ApiError ? error.code : undefined;
-
-/** Whether the server's store does not support the request. */
-export const isNotSupported = (error: unknown): boolean => error instanceof ApiError && error.status === 501;
 
 interface RequestOptions {
   readonly method?: string;

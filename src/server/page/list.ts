@@ -12,7 +12,8 @@
  */
 import type { AddForm } from './add.ts';
 import { Aim } from './aim.ts';
-import { codeOf, listCounters, type Order } from './api.ts';
+import { codeOf } from './api-error.ts';
+import { listCounters, type Order } from './api.ts';
 import { byId, setLine } from './dom.ts';
 import { reasonOf } from './reasons.ts';
 import type { Counter } from './replies.ts';

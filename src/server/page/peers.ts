@@ -3,7 +3,8 @@
  *
  * The table is sorted by node id. A node has the same colour here as in the table of counters.
  */
-import { describeCluster, isNotSupported } from './api.ts';
+import { isNotSupported } from './api-error.ts';
+import { describeCluster } from './api.ts';
 import { byId, fillRows, find, setLine } from './dom.ts';
 import { compareNames, formatCount } from './format.ts';
 import { hueOf } from './hues.ts';

@@ -153,6 +153,10 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
     [500, { error: { code: 'internal', message: 'a bug' } }],
     [503, { error: { code: 'unknown_outcome', message: 'the disk failed' } }],
     [503, { error: { code: 'upstream_reset' } }],
+    [503, { error: { code: 'upstream_reset', message: 'try again' } }],
+    [502, { error: { code: 'unavailable', message: 'try again' } }],
+    [404, { error: { code: 'not_found', message: 'there is no /50x.html' } }],
+    [405, { error: { code: 'method_not_allowed', message: 'use POST' } }],
     [504, { error: { code: 'GatewayTimeout', message: 'try again' } }],
   ])('may have counted if the response is %i with %j', async (status, json) => {
     const outcome = await addWith(inTurn(counts, answers(status, json)));
