@@ -5,13 +5,7 @@
  * list request and then updated from the stream of changes. Changes that arrive during a list request are applied after
  * its response, because they may be newer. Counters only grow, so a change with a lower value than the row's is
  * outdated and is ignored.
- *
- * While the user aims at a row (see aim.ts), the rows keep their order, and new rows are added at the end. After the
- * user has chosen another filter or order, the table is hidden until the new list arrives, so that the user cannot aim
- * at a row that is about to be replaced.
  */
-import type { AddForm } from './add.ts';
-import { Aim } from './aim.ts';
 import { codeOf } from './api-error.ts';
 import { listCounters, type Order } from './api.ts';
 import { byId, setLine } from './dom.ts';
@@ -42,13 +36,9 @@ const restriction = byId('restricted', HTMLElement);
 const problem = byId('list-error', HTMLElement);
 
 export class CounterList {
-  readonly #onAdd: (key: string, form: AddForm) => void;
   readonly #rows = new Map<string, CounterRow>();
   /** The rows that have changed and must be repainted in the next animation frame. */
   readonly #dirty = new Set<CounterRow>();
-  readonly #aim = new Aim(() => this.#catchUp());
-  /** The number of rows that the latest list did not contain, and that were only kept because of the user's aim. */
-  #leftovers = 0;
   /** Why the latest request for the list has failed, or undefined if it has not. */
   #failure: unknown;
   #prefix = '';
@@ -65,11 +55,6 @@ export class CounterList {
   #held: Map<string, Counter> | undefined;
   /** The width of the value column in characters. It grows with the longest value that has been shown. */
   #digits = 8;
-
-  /** Calls `onAdd` when the form of a row is submitted. */
-  constructor(onAdd: (key: string, form: AddForm) => void) {
-    this.#onAdd = onAdd;
-  }
 
   get prefix(): string {
     return this.#prefix;
@@ -95,10 +80,9 @@ export class CounterList {
 
   /**
    * Changes the prefix or the order of the list. The old rows are only hidden, so that a row which is also in the new
-   * list keeps its trend and its typed amount.
+   * list keeps its trend.
    */
   select(prefix: string, order: Order): void {
-    this.#aim.releaseRow();
     this.#end = undefined;
     this.#wanted = PAGE_SIZE;
     this.#prefix = prefix;
@@ -156,7 +140,7 @@ export class CounterList {
       if (counter.value !== row.value) row.light();
     }
     this.#update(row, counter);
-    if (this.#rows.size > this.#wanted + this.#leftovers + SLACK) void this.load();
+    if (this.#rows.size > this.#wanted + SLACK) void this.load();
   }
 
   /**
@@ -165,13 +149,7 @@ export class CounterList {
    */
   tick(seconds: number): void {
     for (const row of this.#rows.values()) row.tick(seconds);
-    if (this.#order === 'value' && this.#aim.rowForm === undefined) this.#sort();
-  }
-
-  /** Makes the changes that had to wait while the user was aiming at a row. */
-  #catchUp(): void {
-    this.#sort();
-    if (this.#leftovers > 0) void this.load();
+    if (this.#order === 'value') this.#sort();
   }
 
   async #fetch(signal: AbortSignal): Promise<Loaded> {
@@ -191,30 +169,23 @@ export class CounterList {
   }
 
   #replace({ counters, hasMore }: Loaded): void {
-    const aimedAt = this.#aim.rowForm;
     const keys = new Set(counters.map(({ key }) => key));
-    // Keep the row that the user aims at, and all rows above it. If those were removed, aim.ts would hold the row in
-    // place by moving the page down, which would leave an empty area above the header.
-    this.#keepRows(
-      ({ key, body }) => keys.has(key) || (aimedAt !== undefined && beginsBefore(body, aimedAt)),
-    );
+    this.#keepRows(keys);
     for (const counter of counters) {
       this.#update(this.#rows.get(counter.key) ?? this.#insert(counter, counter.value), counter);
     }
     this.#end = hasMore ? counters.at(-1) : null;
-    this.#leftovers = this.#rows.size - keys.size;
-    if (aimedAt === undefined) this.#sort();
+    this.#sort();
   }
 
   #clear(): void {
-    this.#keepRows(() => false);
+    this.#keepRows(new Set());
     this.#end = undefined;
-    this.#leftovers = 0;
   }
 
-  #keepRows(isKept: (row: CounterRow) => boolean): void {
+  #keepRows(keys: ReadonlySet<string>): void {
     for (const row of this.#rows.values()) {
-      if (isKept(row)) continue;
+      if (keys.has(row.key)) continue;
       this.#rows.delete(row.key);
       row.body.remove();
     }
@@ -236,9 +207,8 @@ export class CounterList {
   }
 
   #insert(counter: Counter, start: number): CounterRow {
-    const row = new CounterRow(counter, start, this.#onAdd);
-    const next = this.#aim.rowForm === undefined ? this.#rowAfter(row) : undefined;
-    table.insertBefore(row.body, next?.body ?? null);
+    const row = new CounterRow(counter, start);
+    table.insertBefore(row.body, this.#rowAfter(row)?.body ?? null);
     this.#rows.set(row.key, row);
     return row;
   }
@@ -278,9 +248,7 @@ export class CounterList {
     const isFiltered = this.#prefix !== '';
     const isKnownEmpty = size === 0 && this.#end === null && !hasFailed;
     const isLoading = this.#end === undefined && !hasFailed;
-    // The old rows keep their space until the new list arrives, so that a scrolled page does not jump to its top.
-    table.hidden = (isLoading ? this.#rows.size : size) === 0;
-    table.classList.toggle('loading', isLoading);
+    table.hidden = size === 0;
     emptyHint.hidden = !isKnownEmpty || isFiltered;
     const none = isKnownEmpty && isFiltered ? 'No key begins with this prefix.' : '';
     if (isLoading) extent.textContent = 'Loading…';
@@ -292,7 +260,3 @@ export class CounterList {
     setLine(problem, isError ? `Could not update the list, because ${reasonOf(this.#failure)}.` : '');
   }
 }
-
-/** Whether `element` precedes or contains `other`. */
-const beginsBefore = (element: Element, other: Element): boolean =>
-  (element.compareDocumentPosition(other) & Node.DOCUMENT_POSITION_FOLLOWING) !== 0;

@@ -5,12 +5,12 @@
  * lines and fetches the peers. Every five seconds, it checks the server's health, and if necessary reconnects and
  * checks the token again.
  */
-import { type AddForm, add, type Outcome } from './add.ts';
+import { setUpAddForm } from './add-form.ts';
 import { checkToken } from './api.ts';
+import { setUpDock } from './dock.ts';
 import { byId } from './dom.ts';
 import { refreshHealth, showState } from './health.ts';
 import { CounterList } from './list.ts';
-import { setUpNewKey } from './new-key.ts';
 import { refreshPeers } from './peers.ts';
 import { setUpTokenForm } from './token-form.ts';
 import { onTokenState, type TokenState, tokenState } from './token.ts';
@@ -25,7 +25,7 @@ const TYPING_MS = 200;
 const prefix = byId('prefix', HTMLInputElement);
 const order = byId('order', HTMLSelectElement);
 
-const list = new CounterList((key, form) => void addAndList(key, form));
+const list = new CounterList();
 const watch = new CounterWatch({
   onStale: () => void list.load().then(showConnection),
   onChange: (counter) => list.change(counter),
@@ -36,7 +36,8 @@ let typing: ReturnType<typeof setTimeout> | undefined;
 
 byId('example-url', HTMLElement).textContent = urlOf('counter/incr/likes');
 byId('more', HTMLButtonElement).addEventListener('click', () => list.showMore());
-setUpNewKey(addAndList);
+setUpAddForm(showOwnChange);
+setUpDock();
 prefix.addEventListener('input', () => select(TYPING_MS));
 order.addEventListener('change', () => select(0));
 setUpTokenForm();
@@ -108,7 +109,7 @@ function showConnection(): void {
   showState(watch.isOpen, !tokenState().isLocked && !list.isForbidden);
 }
 
-/** Hides the old rows at once, so that the user cannot begin to type into one, and loads the new list after a delay. */
+/** Hides the old rows at once, and loads the new list after a delay. */
 function select(delayMs: number): void {
   list.select(prefix.value, order.value === 'value' ? 'value' : 'key');
   watch.close();
@@ -116,10 +117,7 @@ function select(delayMs: number): void {
   typing = setTimeout(followVisibility, delayMs);
 }
 
-/** Increments a counter and makes sure that the list shows the change. */
-async function addAndList(key: string, form: AddForm): Promise<Outcome> {
-  const outcome = await add(key, form);
-  // If the event stream is open, it will report the change. Otherwise, reload the list.
-  if (outcome !== 'refused' && !watch.isOpen) void list.load();
-  return outcome;
+/** Makes sure that the list shows the user's increment. If the event stream is open, it will report the change. */
+function showOwnChange(): void {
+  if (!watch.isOpen) void list.load();
 }

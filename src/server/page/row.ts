@@ -1,10 +1,10 @@
 /**
- * Shows one counter as a table row, with a form to increment it.
+ * Shows one counter as a table row, with a button that chooses the counter for the form that adds.
  *
  * `update` only stores the new state. The list calls `paint` at most once per animation frame, however many updates
  * arrive.
  */
-import type { AddForm } from './add.ts';
+import { choose } from './add-form.ts';
 import { byId, find } from './dom.ts';
 import { formatCount, formatRate, splitKey } from './format.ts';
 import { paintParts } from './parts.ts';
@@ -34,8 +34,8 @@ export class CounterRow {
   #counter: Counter;
   #changedMs = -Infinity;
 
-  /** `start` is the first value of the row's trend line. `onAdd` is called when the row's form is submitted. */
-  constructor(counter: Counter, start: number, onAdd: (key: string, form: AddForm) => void) {
+  /** `start` is the first value of the row's trend line. */
+  constructor(counter: Counter, start: number) {
     this.#counter = counter;
     this.#trend = new Trend(start);
     const body = find(document.importNode(template.content, true), 'tbody', HTMLElement);
@@ -45,7 +45,7 @@ export class CounterRow {
     this.#names = find(body, '.names', HTMLElement);
     this.#line = find(body, 'path', SVGPathElement);
     this.#rate = find(body, '.rate', HTMLElement);
-    this.#setUpForm(onAdd);
+    this.#setUpKey();
   }
 
   get key(): string {
@@ -92,25 +92,17 @@ export class CounterRow {
     return performance.now() - this.#changedMs >= GLOW_MS;
   }
 
-  #setUpForm(onAdd: (key: string, form: AddForm) => void): void {
+  #setUpKey(): void {
     const { key, body } = this;
     const name = find(body, 'bdi', HTMLElement);
     const [start, end] = splitKey(key);
     name.append(Object.assign(document.createElement('span'), { textContent: start }), end);
     name.style.setProperty('--end-width', `${widthOf(end)}px`);
     if (name.parentElement !== null) name.parentElement.title = key;
-    const amount = find(body, 'input', HTMLInputElement);
     const button = find(body, 'button', HTMLButtonElement);
-    const errors = find(body, '.slip div', HTMLElement);
-    const nameButton = (): void => {
-      button.textContent = `+${amount.value || 1}`;
-      button.ariaLabel = `Add ${amount.value || 1} to ${key}`;
-    };
-    nameButton();
-    amount.ariaLabel = `Amount to add to ${key}`;
-    amount.addEventListener('input', nameButton);
-    find(body, 'form', HTMLFormElement).addEventListener('submit', () =>
-      onAdd(key, { amount, button, errors }),
-    );
+    button.ariaLabel = `Choose ${key}`;
+    // `detail` is 0 for the keyboard. The focus then returns to the row, and not to the button, where the second half of
+    // a double Enter would fill in the form again.
+    button.addEventListener('click', ({ detail }) => choose({ key, row: detail === 0 ? body : undefined }));
   }
 }

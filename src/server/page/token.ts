@@ -67,7 +67,7 @@ export function cancelToken(): void {
 }
 
 /** Whether the page still has the token with which a request was sent. */
-export const isCurrent = (sent: TokenState): boolean => sent.token === state.token;
+const isCurrent = (sent: TokenState): boolean => sent.token === state.token;
 
 /** Records that a request has passed the server's check of the token. */
 export function reportAccepted(sent: TokenState): void {

@@ -83,7 +83,7 @@ test('a restored backup has all counters whose keys have special characters', as
 });
 
 test.skipIf(!hasChromium)(
-  `for keys with special characters, a browser can decode the badges, and the buttons of the server's page add 1${chromiumSuffix}`,
+  `for keys with special characters, a browser can decode the badges, and the server's page adds 1 to each chosen key${chromiumSuffix}`,
   async () => {
     const page = await (await launchChromium()).newPage();
     await page.goto(`${url}/openapi.json`);
@@ -98,9 +98,12 @@ test.skipIf(!hasChromium)(
       .locator('tbody button')
       .nth(keys.length - 1)
       .waitFor();
-    await page.evaluate(`${buttons}.forEach((button) => button.click())`);
+    await page.evaluate(`for (const button of ${buttons}) {
+    button.click();
+    document.querySelector('#new button').click();
+  }`);
     const shown = `${buttons}.map((button) => [
-    button.ariaLabel.slice('Add 1 to '.length),
+    button.ariaLabel.slice('Choose '.length),
     Number(button.closest('tbody').querySelector('.value span').textContent) - 1,
   ])`;
     await expect

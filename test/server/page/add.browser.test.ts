@@ -3,7 +3,15 @@ import type { Browser, Page, Route } from 'playwright-core';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
 import { startServer } from '../../support/process/server-process.ts';
-import { addToNewKey, expectErrors, expectKeys, INCREMENTS } from './open-page.ts';
+import {
+  addToListed,
+  addToNewKey,
+  expectErrors,
+  expectKeys,
+  INCREMENTS,
+  outcomesOf,
+  settled,
+} from './open-page.ts';
 
 /** What the network does with one attempt. */
 type Fate = (route: Route, page: Page) => Promise<unknown>;
@@ -35,8 +43,7 @@ const setsClock =
 const NOT_COUNTED = 'etcd does not answer, and this request was not counted; try again';
 const outage = answers(503, { error: { code: 'unavailable', message: NOT_COUNTED } });
 const ADDED = 'Added 1 to “tea”.';
-const MAY_HAVE_COUNTED =
-  'Adding 1 to “tea” may or may not have worked. Look at the counter before you add again.';
+const MAY_HAVE_COUNTED = 'May or may not have added 1 to “tea”. Look at the counter before you add again.';
 
 describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix}`, () => {
   let browser: Browser;
@@ -56,9 +63,9 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
     await page.route('**/counters/incr', (route) => fates[attempts++]?.(route, page) ?? route.continue());
     await page.locator('#new-key').fill('tea');
     await page.locator('#new button').click();
-    await page.locator('#new button[aria-busy=false]').waitFor();
+    await settled(page);
     return {
-      text: (await page.locator('.error, #new-done').allTextContents()).join(''),
+      text: (await page.locator('#outcomes p, #unknown p').allTextContents()).join(''),
       asksForToken: await page.locator('#unlock').isVisible(),
       value: (await server.read('tea')).value,
       attempts,
@@ -89,7 +96,7 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
       const { server, page, field } = await pageWithFive('my likes');
       await field.fill(typed);
       await field.press('Enter');
-      await page.locator('#new button[aria-busy=false]').waitFor();
+      await settled(page);
       expect((await server.read('my likes')).value).toBe(6);
     },
   );
@@ -99,14 +106,7 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
     await field.fill('   ');
     await page.locator('#new button').click();
     expect(await page.locator('#new-key:invalid:focus').count()).toBe(1);
-    expect(await page.locator('#new button').getAttribute('aria-busy')).toBeNull();
-  });
-
-  test("uses the exact key of an existing counter's row, including its spaces", async () => {
-    const { server, page } = await pageWithFive(' likes ');
-    await page.locator('#counters tbody button').click();
-    await page.locator('#counters button[aria-busy=false]').waitFor();
-    expect((await server.read(' likes ')).value).toBe(6);
+    expect(await outcomesOf(page)).toEqual([]);
   });
 
   test('shows its result if the response takes 59 s', async () => {
@@ -164,7 +164,7 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
   });
 
   test('is reported as not added if the server refuses the first attempt', async () => {
-    const text = 'Could not add 1 to “tea”, because the server, a peer or etcd was unavailable.';
+    const text = 'Did not add 1 to “tea”, because the server, a peer or etcd was unavailable.';
     expect(await addWith(outage)).toMatchObject({ text, value: 0, attempts: 1 });
   });
 
@@ -173,9 +173,9 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
     await page.route(INCREMENTS, (route) => route.fulfill({ status: 504, json: {} }), { times: 2 });
     await addToNewKey(page, 'tea');
     await expectErrors(page, [MAY_HAVE_COUNTED]);
-    await page.getByLabel('Add 1 to tea').click();
+    await addToListed(page, 'tea');
     await expectErrors(page, [MAY_HAVE_COUNTED, MAY_HAVE_COUNTED]);
-    await page.getByLabel('Add 1 to tea').click();
+    await addToListed(page, 'tea');
     await addToNewKey(page, 'coffee');
     await page.getByText('Added 1 to “coffee”.').waitFor();
     await page.locator('#prefix').fill('c');

@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
 import { eventually } from '../../support/eventually.ts';
 import { startServer } from '../../support/process/server-process.ts';
-import { expectErrors, expectKeys, LISTS, openPage, skipToRepair } from './open-page.ts';
+import { expectErrors, expectKeys, holdResponses, LISTS, openPage, skipToRepair } from './open-page.ts';
 
 describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
   let browser: Browser;
@@ -26,13 +26,13 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     await expectFirst(page, 'k100', 'k101');
     await page.locator('#order').selectOption('value');
     await expectFirst(page, 'k249', 'k248');
-    await page.getByLabel('Amount to add to k240').focus();
+    await page.getByLabel('Choose k240').focus();
     await server.increment('k240', 1000);
     // Change a counter that is not in the list yet, and one whose key has U+2028, a line terminator in JavaScript.
     await server.increment('k100', 500);
     await server.increment('a\u2028b', 400);
     await expectFirst(page, 'k240', 'k100', 'a\u2028b', 'k249');
-    expect(await page.evaluate('document.activeElement.ariaLabel')).toBe('Amount to add to k240');
+    expect(await page.evaluate('document.activeElement.ariaLabel')).toBe('Choose k240');
     await page.locator('#more').click();
     await page.getByText('151 shown').waitFor();
     await page.locator('#order').selectOption('key');
@@ -56,6 +56,21 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     await expectErrors(page, []);
   });
 
+  test('shows no row of the previous order while the new list loads', async () => {
+    const server = await startServer();
+    await server.increment('m');
+    await server.increment('n', 2);
+    const page = await openPage(browser, server);
+    await expectKeys(page, ['m', 'n']);
+    const { answered, release } = await holdResponses(page, LISTS);
+    await page.locator('#order').selectOption('value');
+    await answered;
+    await expectKeys(page, []);
+    expect(await page.locator('#shown').textContent()).toBe('Loading…');
+    release();
+    await expectKeys(page, ['n', 'm']);
+  });
+
   test('wraps a long error message so that it fits the screen of a phone', async () => {
     const server = await startServer();
     const page = await browser.newPage({ viewport: { width: 320, height: 600 } });
@@ -63,7 +78,7 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     await page.route('**/counters/incr', (route) => route.abort());
     await page.locator('#new-key').fill('tea');
     await page.locator('#new button').click();
-    await page.getByText('may or may not have worked').waitFor();
+    await page.getByText('May or may not have added').waitFor();
     const endOfText = `(() => {
       const range = document.createRange();
       range.selectNodeContents(document.querySelector('#unknown .error'));

@@ -1,10 +1,13 @@
 /** Opens the server's page in Chromium, and does what several tests do there. */
-import type { Browser, BrowserContextOptions, Page, Route } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Locator, Page, Route } from 'playwright-core';
 import { expect, onTestFinished } from 'vitest';
 import { eventually } from '../../support/eventually.ts';
 import type { ServerProcess } from '../../support/process/server-process.ts';
 
-export const PHONE = { viewport: { width: 320, height: 600 } };
+export const PHONE = { viewport: { width: 320, height: 600 }, hasTouch: true, isMobile: true };
+
+/** A key of the greatest length that the server allows. */
+export const LONGEST_KEY = `${'a-long-way-down/'.repeat(15)}to-the-very-end.`;
 
 /** The pattern of the URL to which the page sends its increments. */
 export const INCREMENTS = '**/counters/incr';
@@ -39,9 +42,63 @@ export async function addToNewKey(page: Page, key: string, amount = ''): Promise
   await page.locator('#new button').click();
 }
 
-/** Stops the page's clock, so that a busy machine does not make the user slow. */
-export const pauseClock = async (page: Page): Promise<void> =>
-  page.clock.pauseAt((await page.evaluate<number>('Date.now()')) + 10_000);
+export const chooseButton = (page: Page, key: string): Locator =>
+  page.getByLabel(`Choose ${key}`, { exact: true });
+
+/** Adds 1 to a listed counter with two clicks. */
+export async function addToListed(page: Page, key: string): Promise<void> {
+  await chooseButton(page, key).click();
+  await page.locator('#new button').click();
+}
+
+export const fieldsOf = async (page: Page): Promise<string[]> => [
+  await page.locator('#new-key').inputValue(),
+  await page.locator('#new-amount').inputValue(),
+];
+
+/** Waits until no increment is under way. The page shows an increment as soon as the form is submitted. */
+export const settled = (page: Page): Promise<void> =>
+  eventually(async () => expect(await page.locator('.pending').count()).toBe(0));
+
+/** Returns the lines in which the form says what has become of its increments, the latest first. */
+export const outcomesOf = (page: Page): Promise<string[]> => page.locator('#outcomes p').allTextContents();
+
+/** Returns a function that counts the increments which the page has begun to send since this call. */
+export async function countPosts(page: Page): Promise<() => Promise<number>> {
+  await page.evaluate(`{
+    const send = fetch;
+    globalThis.posts = 0;
+    globalThis.fetch = (url, options) => {
+      if (options.method === 'POST') posts++;
+      return send(url, options);
+    };
+  }`);
+  return () => page.evaluate<number>('posts');
+}
+
+/** Whether the element is inside the window, with nothing in front of its top or bottom edge. */
+export const isInView = (page: Page, selector: string): Promise<boolean> =>
+  page.evaluate<boolean>(`{
+    const element = document.querySelector(${JSON.stringify(selector)});
+    const { left, right, top, bottom } = element.getBoundingClientRect();
+    const isInFront = (y) => element.contains(document.elementFromPoint((left + right) / 2, y));
+    left >= 0 && right <= innerWidth && isInFront(top + 2) && isInFront(bottom - 2);
+  }`);
+
+/**
+ * Waits until the page has rendered its latest changes. The test's clock replaces `requestAnimationFrame` with a timer,
+ * so only the observer proves that the browser has laid the page out.
+ */
+export const nextFrame = (page: Page): Promise<unknown> =>
+  page.evaluate(`new Promise((done) => requestAnimationFrame(() => {
+    new ResizeObserver((_, observer) => done(observer.disconnect())).observe(document.body);
+  }))`);
+
+export const numbered = (prefix: string, count: number): string[] =>
+  Array.from({ length: count }, (_, n) => `${prefix}${100 + n}`);
+
+export const addOneToEach = (server: ServerProcess, keys: readonly string[]): Promise<unknown> =>
+  server.post('/counters/incr', { increments: keys.map((key) => ({ key })) }, server.authorization);
 
 /** Waits until the list shows exactly these keys, in this order. */
 export const expectKeys = (page: Page, keys: readonly string[]): Promise<void> =>

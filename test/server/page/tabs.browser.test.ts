@@ -29,7 +29,7 @@ describe.skipIf(!hasChromium)(
         await tab.goto(`http://127.0.0.1:${server.port}`);
         await tab.locator('#new-key').fill(`tab ${n}`);
         await tab.locator('#new-key').press('Enter');
-        await tab.locator('#new-done', { hasText: `Added 1 to “tab ${n}”.` }).waitFor();
+        await tab.locator('#outcomes', { hasText: `Added 1 to “tab ${n}”.` }).waitFor();
         await show(tab, false);
       }
       const [first] = tabs;

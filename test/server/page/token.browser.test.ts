@@ -8,14 +8,17 @@ import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/
 import { temporaryDirectory } from '../../support/process/program.ts';
 import { startServer } from '../../support/process/server-process.ts';
 import {
+  addToListed,
   addToNewKey,
+  countPosts,
+  outcomesOf,
+  settled,
   expectErrors,
   expectKeys,
   holdResponses,
   INCREMENTS,
   LISTS,
   openPage,
-  PHONE,
   skipToRepair,
 } from './open-page.ts';
 
@@ -25,6 +28,7 @@ const NEXT_TOKEN = 'the-token-after-a-reload';
 const RESTRICTED = 'only-likes';
 const KEYS = ['likes/tea', 'orders/tea'];
 const NOT_ACCEPTED = 'The server did not accept the token.';
+const NOT_ADDED = 'Did not add 1 to “likes/tea”, because the server required a valid token.';
 const NOT_LISTED = 'This token may not list these keys. Filter by a prefix that it may read, if it has one,';
 
 const bearer = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
@@ -39,11 +43,10 @@ async function replaceToken(page: Page, token: string): Promise<void> {
   await enter(page, token);
 }
 
-const addInRow = (page: Page, key: string): Promise<void> => page.getByLabel(`Add 1 to ${key}`).click();
-
-/** Waits until the page shows all counters, and nothing about the token except the button that changes it. */
+/** Waits until the page shows all counters, and neither asks for a token nor complains about the current one. */
 async function expectWorking(page: Page): Promise<void> {
   await expectKeys(page, KEYS);
+  await page.locator('#unlock').waitFor({ state: 'hidden' });
   await eventually(async () => expect(await page.locator('main').innerText()).not.toMatch(/token/i));
   await page.locator('#state', { hasText: 'live' }).waitFor();
 }
@@ -71,7 +74,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     return { server, rotate, valueOf, page: await openPage(browser, server, options) };
   }
 
-  test('a locked page asks for the token, shows health and peers, and has no error or claim about counters', async () => {
+  test('a locked page asks for the token at its top, shows health and peers, and has no error or claim about counters', async () => {
     const { page } = await open(['--node-id', 'n1']);
     await page.locator('#token:focus').waitFor();
     await eventually(async () =>
@@ -84,6 +87,8 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
         'n1: no peers',
       ]),
     );
+    const topOf = async (selector: string) => Number((await page.locator(selector).boundingBox())?.y);
+    expect(await topOf('#token')).toBeLessThan(await topOf('#cluster'));
     await enter(page, TOKEN);
     await expectWorking(page);
     await page.reload();
@@ -110,35 +115,31 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
 
     test('is called wrong at once on a public server, also after a reload, and checking it counts nothing', async () => {
       const { server, page, valueOf } = await open(['--public']);
-      await addInRow(page, 'likes/tea');
+      await addToListed(page, 'likes/tea');
       await enter(page, wrong);
-      await expectErrors(page, [
-        NOT_ACCEPTED,
-        'Could not add 1 to “likes/tea”, because the server required a valid token.',
-      ]);
+      await expectErrors(page, [NOT_ADDED, NOT_ACCEPTED]);
       await page.reload();
       await expectErrors(page, [NOT_ACCEPTED]);
       await enter(page, TOKEN);
       await expectWorking(page);
-      await addInRow(page, 'likes/tea');
+      await addToListed(page, 'likes/tea');
       await eventually(async () => expect(await valueOf('likes/tea')).toBe(2));
       expect((await server.read('default')).value).toBe(0);
     });
   });
 
-  describe('leaves no message once it works', () => {
-    test('in a row, or under the new key, which is kept', async () => {
-      const { page, valueOf } = await open(['--public']);
-      await addInRow(page, 'likes/tea');
-      await page.locator('.slip').first().waitFor();
-      await addToNewKey(page, 'likes/tea', '5');
-      await page.locator('#new-error').waitFor();
-      await enter(page, TOKEN);
-      await expectWorking(page);
-      await page.locator('#new button').click();
-      await eventually(async () => expect(await valueOf('likes/tea')).toBe(6));
-    });
+  test('that is accepted after a refusal adds nothing, and the form says so until it is submitted again', async () => {
+    const { page, valueOf } = await open(['--public']);
+    await addToListed(page, 'likes/tea');
+    await enter(page, TOKEN);
+    await expectWorking(page);
+    expect([await outcomesOf(page), await valueOf('likes/tea')]).toEqual([[NOT_ADDED], 1]);
+    await page.locator('#new button').click();
+    await settled(page);
+    expect([await outcomesOf(page), await valueOf('likes/tea')]).toEqual([['Added 1 to “likes/tea”.'], 2]);
+  });
 
+  describe('is not asked for again once it works', () => {
     test.each([
       ['private', []],
       ['public', ['--public']],
@@ -154,17 +155,16 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
 
     test('if the refusal of an increment with the earlier token arrives late', async () => {
       const { page } = await open(['--public']);
-      await addInRow(page, 'likes/tea');
+      await addToListed(page, 'likes/tea');
       await page.locator('#unlock').waitFor();
       const { answered, release } = await holdResponses(page, INCREMENTS);
-      await addInRow(page, 'likes/tea');
+      await addToListed(page, 'likes/tea');
       await answered;
       await enter(page, TOKEN);
       await page.locator('#unlock').waitFor({ state: 'hidden' });
       release();
-      await page.locator('.slip').first().waitFor();
+      await expectErrors(page, [NOT_ADDED]);
       await expectWorking(page);
-      await expectErrors(page, ['Could not add 1 to “likes/tea”. Try again.']);
     });
 
     test('if the refusals of requests that the locked page has repeated arrive late', async () => {
@@ -189,7 +189,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
 
     test('if the verdict on an earlier token arrives last', async () => {
       const { page } = await open(['--public']);
-      await addInRow(page, 'likes/tea');
+      await addToListed(page, 'likes/tea');
       const check = await holdResponses(page, '**/counter/sync/*');
       await enter(page, 'the-wrong-token');
       await check.answered;
@@ -200,7 +200,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
       const refusal = page.waitForResponse((response) => response.status() === 401);
       check.release();
       await (await refusal).finished();
-      await addInRow(page, 'orders/tea');
+      await addToListed(page, 'orders/tea');
       await page.locator('.value', { hasText: '2' }).waitFor();
       expect(await page.locator('#unlock').isVisible()).toBe(false);
     });
@@ -224,7 +224,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
       await page.locator('#prefix').fill('likes/');
       await expectKeys(page, ['likes/tea']);
       expect(await page.getByText(NOT_LISTED).isVisible()).toBe(false);
-      await addInRow(page, 'likes/tea');
+      await addToListed(page, 'likes/tea');
       await page.locator('.value', { hasText: '2' }).waitFor();
 
       await page.locator('#prefix').fill('orders/');
@@ -232,13 +232,22 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
       await expectKeys(page, []);
       expect(await page.locator('#shown').textContent()).toBe('');
       await addToNewKey(page, 'orders/tea');
-      await expectErrors(page, ['Could not add 1 to “orders/tea”, because the token did not permit it.']);
+      await expectErrors(page, ['Did not add 1 to “orders/tea”, because the token did not permit it.']);
       expect(await valueOf('orders/tea')).toBe(1);
 
       await page.locator('#prefix').fill('');
       await replaceToken(page, TOKEN);
       await expectWorking(page);
     });
+  });
+
+  test('that the server revokes during an increment does not hide what became of that increment', async () => {
+    const { page, rotate } = await open();
+    await enter(page, TOKEN);
+    await page.route(INCREMENTS, (route) => rotate().then(() => route.continue()));
+    await addToListed(page, 'likes/tea');
+    await expectKeys(page, []);
+    await expectErrors(page, [NOT_ADDED, NOT_ACCEPTED]);
   });
 
   test('that the server has revoked locks the page again', async () => {
@@ -292,46 +301,22 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     await expectWorking(page);
   });
 
-  test('is asked for without moving the row under the pointer', async () => {
-    const { page } = await open(['--public']);
-    const button = page.getByLabel('Add 1 to orders/tea');
-    await button.hover();
-    const before = await button.boundingBox();
-    await button.click();
-    await page.locator('#token:focus').waitFor();
-    expect(Math.abs(Number((await button.boundingBox())?.y) - Number(before?.y))).toBeLessThan(1);
-  });
-
-  test('has a form that does not pass the second half of a double Enter on to a row', async () => {
-    const { page } = await open(['--public']);
-    await addInRow(page, 'likes/tea');
-    await page.locator('#token:focus').fill(TOKEN);
-    await page.keyboard.press('Enter');
-    await expectWorking(page);
-    await holdResponses(page, INCREMENTS);
-    await page.keyboard.press('Enter');
-    expect(await page.getByLabel('Add 1 to likes/tea').getAttribute('aria-busy')).toBe('false');
-    await page.keyboard.press('Tab');
-    expect(await page.evaluate('document.activeElement.ariaLabel')).toBe('Amount to add to likes/tea');
-  });
-
-  /** Opens the form over a long list, and points at a place where the form covers a row's button. */
-  async function pointAtCoveredButton() {
-    const { server, page } = await open(['--public'], PHONE);
-    for (let n = 10; n < 30; n++) await server.increment(`z${n}`, 1, bearer(TOKEN));
-    await page.locator('.key[title=z29]').waitFor({ state: 'attached' });
-    await addInRow(page, 'orders/tea');
-    await page.locator('#token:focus').waitFor();
-    await page.mouse.move(0, 0);
-    const button = page.getByLabel('Add 1 to likes/tea');
-    const field = await page.locator('#token').boundingBox();
-    await page.evaluate(`scrollBy(0, ${Number((await button.boundingBox())?.y) - Number(field?.y)})`);
-    const box = await button.boundingBox();
-    const [x, y] = [Number(box?.x) + 10, Number(box?.y) + 15];
-    await page.mouse.move(x, y);
-    expect(await page.evaluate(`document.elementFromPoint(${x}, ${y}).id`)).toBe('token');
-    return { page, button, x, y };
-  }
+  test.each([
+    ['private', []],
+    ['public', ['--public']],
+  ])(
+    'that a %s server accepts leaves the focus on the form that adds, where a second Enter adds nothing',
+    async (_, args) => {
+      const { page } = await open(args);
+      if (args.length > 0) await addToListed(page, 'likes/tea');
+      await page.locator('#token:focus').fill(TOKEN);
+      await page.keyboard.press('Enter');
+      await expectWorking(page);
+      const posts = await countPosts(page);
+      await page.keyboard.press('Enter');
+      expect([await page.locator('#new:focus-visible').count(), await posts()]).toEqual([1, 0]);
+    },
+  );
 
   async function enterWithKeyboard(page: Page, token: string): Promise<void> {
     await page.locator('#token').fill(token);
@@ -339,30 +324,12 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     await page.locator('#unlock').waitFor({ state: 'hidden' });
   }
 
-  test('has a form that does not pass the second half of a double click on to a row', async () => {
-    const { page, button, x, y } = await pointAtCoveredButton();
-    await page.mouse.click(x, y);
-    await enterWithKeyboard(page, TOKEN);
-    await page.mouse.move(x + 20, y);
-    await page.mouse.down({ clickCount: 2 });
-    await page.mouse.up({ clickCount: 2 });
-    expect(await button.getAttribute('aria-busy')).toBeNull();
-  });
-
-  test('has a form that does not pass a click on to a row if it closes under the pointer', async () => {
-    const { page, button, x, y } = await pointAtCoveredButton();
-    await enterWithKeyboard(page, TOKEN);
-    await page.mouse.click(x + 2, y);
-    expect(await page.locator('td button[aria-busy]').count()).toBe(1);
-    await page.mouse.click(x + 2, y);
-    expect(await button.getAttribute('aria-busy')).not.toBeNull();
-  });
-
-  test('has a form that floats above the page, and moves nothing when it opens or closes', async () => {
+  test('has a form that moves neither the list nor Add when it opens or closes', async () => {
     const { page } = await open(['--public']);
     await expectWorking(page);
     await page.getByText('no peers').waitFor();
-    const places = () => Promise.all(['h1', '#new button'].map((each) => page.locator(each).boundingBox()));
+    const places = () =>
+      Promise.all(['#counters', '#new button'].map((each) => page.locator(each).boundingBox()));
     const before = await places();
     await addToNewKey(page, 'mine', '100');
     await page.locator('#token:focus').waitFor();
@@ -388,7 +355,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     await enter(page, RESTRICTED);
     await addToNewKey(page, 'likes/tea', '9');
     await expectErrors(page, [
-      'Could not add 9 to “likes/tea”, because the token did not permit this key, or an amount this large.',
+      'Did not add 9 to “likes/tea”, because the token did not permit this key, or an amount this large.',
     ]);
   });
 
@@ -399,13 +366,13 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     const { page, valueOf } = await open(args);
     await page.evaluate(`sessionStorage.setItem('token', '${TOKEN}')`);
     await page.reload();
-    await addInRow(page, 'likes/tea');
-    await page.locator('td button[aria-busy=false]').waitFor();
+    await addToListed(page, 'likes/tea');
+    await settled(page);
     await replaceToken(page, 'a-typo');
     await expectErrors(page, [NOT_ACCEPTED]);
     await page.getByRole('button', { name: 'Cancel' }).click();
     await expectWorking(page);
-    await addInRow(page, 'likes/tea');
+    await addToListed(page, 'likes/tea');
     await eventually(async () => expect(await valueOf('likes/tea')).toBe(3));
   });
 });

@@ -1,16 +1,20 @@
-/** Tests the form "New key" of the server's page in Chromium: that it adds once, and what it keeps and says. */
+/** Tests the form that adds on the server's page in Chromium: that it adds once, and what it keeps and says. */
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
 import { startServer } from '../../support/process/server-process.ts';
-import { addToNewKey, expectErrors, holdResponses, INCREMENTS, openPage, PHONE } from './open-page.ts';
-
-const settled = (page: Page): Promise<void> => page.locator('#new button[aria-busy=false]').waitFor();
-
-const fieldsOf = async (page: Page): Promise<string[]> => [
-  await page.locator('#new-key').inputValue(),
-  await page.locator('#new-amount').inputValue(),
-];
+import {
+  addToNewKey,
+  countPosts,
+  expectErrors,
+  fieldsOf,
+  holdResponses,
+  INCREMENTS,
+  openPage,
+  outcomesOf,
+  PHONE,
+  settled,
+} from './open-page.ts';
 
 type Press = (page: Page, clickCount: number) => Promise<void>;
 
@@ -25,7 +29,7 @@ const PRESSES: readonly (readonly [string, Press])[] = [
   ['Enter', (page) => page.keyboard.press('Enter')],
 ];
 
-describe.skipIf(!hasChromium)(`the form for a new key${chromiumSuffix}`, () => {
+describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
   let browser: Browser;
   beforeAll(async () => {
     browser = await launchChromium();
@@ -42,15 +46,7 @@ describe.skipIf(!hasChromium)(`the form for a new key${chromiumSuffix}`, () => {
       await page.locator('#new-key').fill('tea');
       await page.locator('#new-amount').fill('100');
       await page.locator('#new button').hover();
-      await page.evaluate(`{
-        const send = fetch;
-        globalThis.posts = 0;
-        globalThis.fetch = (url, options) => {
-          if (options.method === 'POST') posts++;
-          return send(url, options);
-        };
-      }`);
-      return () => page.evaluate<number>('posts');
+      return countPosts(page);
     }
 
     test('if the response arrives between the two', async () => {
@@ -60,7 +56,8 @@ describe.skipIf(!hasChromium)(`the form for a new key${chromiumSuffix}`, () => {
       await settled(page);
       await press(page, 2);
       expect([await posts(), (await server.read('tea')).value]).toEqual([1, 100]);
-      expect(await page.locator('#new-done').textContent()).toBe('Added 100 to “tea”.');
+      expect(await outcomesOf(page)).toEqual(['Added 100 to “tea”.']);
+      expect(await page.locator('#new :focus').count()).toBe(1);
     });
 
     test('if the response is slow', async () => {
@@ -114,7 +111,7 @@ describe.skipIf(!hasChromium)(`the form for a new key${chromiumSuffix}`, () => {
     const { page } = await open();
     await addToNewKey(page, 'tea', '0');
     expect(await page.locator('#new-amount:invalid:focus').count()).toBe(1);
-    expect(await page.locator('#new button').getAttribute('aria-busy')).toBeNull();
+    expect(await outcomesOf(page)).toEqual([]);
   });
 
   test.each([
@@ -127,21 +124,50 @@ describe.skipIf(!hasChromium)(`the form for a new key${chromiumSuffix}`, () => {
       const { server, page } = await open(['--max-counters', '1']);
       await server.increment('full', Number.MAX_SAFE_INTEGER);
       await addToNewKey(page, key, amount);
-      await expectErrors(page, [`Could not add ${amount} to “${key}”, because ${reason}.`]);
+      await expectErrors(page, [`Did not add ${amount} to “${key}”, because ${reason}.`]);
       expect(await fieldsOf(page)).toEqual([key, amount]);
     },
   );
 
-  test('claims no value that a later increment makes untrue, and drops its message when the user types', async () => {
+  test.each([
+    ['that an increment was added', 'likes', 'Added 1 to “likes”.'],
+    ['that nothing was added', 'full', 'Did not add 1 to “full”, because the value would be too large.'],
+  ])('says %s until the user submits it again', async (_, key, message) => {
     const { server, page } = await open();
-    await addToNewKey(page, 'likes');
+    await server.increment('full', Number.MAX_SAFE_INTEGER);
+    await addToNewKey(page, key);
     await settled(page);
-    await server.increment('likes', 41);
-    await page.getByText('42', { exact: true }).waitFor();
-    expect(await page.locator('#new-done').textContent()).toBe('Added 1 to “likes”.');
-    await page.locator('#new-key').fill('t');
-    expect(await page.locator('#new-done').isVisible()).toBe(false);
+    await page.locator('#new-key').fill('tea');
+    expect(await outcomesOf(page)).toEqual([message]);
+    await page.locator('#new-key').press('Enter');
+    await settled(page);
+    expect(await outcomesOf(page)).toEqual(['Added 1 to “tea”.']);
   });
+
+  test('does not put the key back after a 404, with which a proxy can have replaced the response', async () => {
+    const { server, page } = await open();
+    await page.route(INCREMENTS, async (route) => {
+      await route.fetch();
+      await route.fulfill({ response: await page.request.get(`${page.url()}50x.html`) });
+    });
+    await addToNewKey(page, 'tea');
+    await expectErrors(page, [
+      'May or may not have added 1 to “tea”. Look at the counter before you add again.',
+    ]);
+    expect([await fieldsOf(page), (await server.read('tea')).value]).toEqual([['', ''], 1]);
+  });
+
+  test.each(['#new-key', '#prefix'])(
+    "turns off a phone's capitalization and correction in %s",
+    async (id) => {
+      const { page } = await open([], PHONE);
+      const field = page.locator(id);
+      expect([await field.getAttribute('autocapitalize'), await field.getAttribute('autocorrect')]).toEqual([
+        'off',
+        'off',
+      ]);
+    },
+  );
 
   test('keeps its button on the screen of a phone after an increment of a long key', async () => {
     const { page } = await open([], PHONE);
@@ -152,22 +178,23 @@ describe.skipIf(!hasChromium)(`the form for a new key${chromiumSuffix}`, () => {
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(320);
   });
 
-  test('says what it is adding until the response arrives, also while the user types', async () => {
+  test('says what it is adding until each response arrives, also while the user types or adds again', async () => {
     const { page } = await open();
     const { release } = await holdResponses(page, INCREMENTS);
     await addToNewKey(page, 'x', '2');
-    await page.locator('#new-key').fill('y');
-    expect(await page.locator('#new-done').textContent()).toBe('Adding 2 to “x”…');
+    await addToNewKey(page, 'y', '3');
+    await page.locator('#new-key').fill('z');
+    expect(await outcomesOf(page)).toEqual(['Adding 3 to “y”…', 'Adding 2 to “x”…']);
     release();
     await settled(page);
-    expect(await page.locator('#new-done').textContent()).toBe('Added 2 to “x”.');
+    expect(await outcomesOf(page)).toEqual(['Added 3 to “y”.', 'Added 2 to “x”.']);
   });
 
   test('shows the refusals of two overlapping increments, and puts only the later one back', async () => {
     const { server, page } = await open(['--max-counters', '1']);
     await server.increment('first');
     const refusalOf = (what: string): string =>
-      `Could not add ${what}, because the server had reached --max-counters.`;
+      `Did not add ${what}, because the server had reached --max-counters.`;
     const earlier = await holdResponses(page, INCREMENTS);
     await addToNewKey(page, 'a', '2');
     await earlier.answered;
@@ -177,7 +204,7 @@ describe.skipIf(!hasChromium)(`the form for a new key${chromiumSuffix}`, () => {
     await expectErrors(page, [refusalOf('2 to “a”')]);
     expect(await fieldsOf(page)).toEqual(['', '']);
     later.release();
-    await expectErrors(page, [refusalOf('2 to “a”'), refusalOf('3 to “b”')]);
+    await expectErrors(page, [refusalOf('3 to “b”'), refusalOf('2 to “a”')]);
     expect(await fieldsOf(page)).toEqual(['b', '3']);
   });
 });

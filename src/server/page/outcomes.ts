@@ -1,0 +1,64 @@
+/**
+ * Sends an increment, and says in a line of its own what has become of it.
+ *
+ * The line says that the increment is under way, and then whether it was added. That result stays until the user submits
+ * the form again.
+ *
+ * If the page does not learn the outcome, the increment may or may not have been counted. The user must not miss that,
+ * so the line moves to a notice, which stays until the user dismisses it.
+ */
+import { increment } from './api.ts';
+import { byId } from './dom.ts';
+import { formatCount } from './format.ts';
+import { provesRefusal, reasonOf } from './reasons.ts';
+
+export interface Increment {
+  readonly key: string;
+  readonly amount: number;
+}
+
+type Outcome = 'added' | 'refused' | 'unknown';
+
+const outcomes = byId('outcomes', HTMLElement);
+const unknownOutcomes = byId('unknown-outcomes', HTMLElement);
+
+byId('dismiss', HTMLElement).addEventListener('click', () => {
+  unknownOutcomes.replaceChildren();
+  // The button disappears with the notice. The focus goes to the form, where a second Enter does nothing.
+  byId('new', HTMLElement).focus();
+});
+
+/** Describes an increment for a message, such as `1,000 to “likes”`. */
+export function describe({ key, amount }: Increment): HTMLElement {
+  // `<bdi>` keeps a right-to-left key from reordering the words around it.
+  const name = Object.assign(document.createElement('bdi'), { textContent: key });
+  const description = document.createElement('span');
+  description.append(`${formatCount(amount)} to “`, name, '”');
+  return description;
+}
+
+/** Never rejects: an error is shown on the page instead. */
+export async function addAndReport({ key, amount }: Increment): Promise<Outcome> {
+  const line = document.createElement('p');
+  // Each message begins with the outcome, because a long key can push the rest out of view.
+  const say = (style: 'pending' | 'added' | 'error', before: string, after: string): void => {
+    line.className = style;
+    line.replaceChildren(before, describe({ key, amount }), after);
+  };
+  for (const result of outcomes.querySelectorAll('p:not(.pending)')) result.remove();
+  say('pending', 'Adding ', '…');
+  outcomes.prepend(line);
+  try {
+    await increment(key, amount);
+    say('added', 'Added ', '.');
+    return 'added';
+  } catch (error) {
+    if (provesRefusal(error)) {
+      say('error', 'Did not add ', `, because ${reasonOf(error, amount)}.`);
+      return 'refused';
+    }
+    say('error', 'May or may not have added ', '. Look at the counter before you add again.');
+    unknownOutcomes.prepend(line);
+    return 'unknown';
+  }
+}

@@ -1,0 +1,114 @@
+/** Tests in Chromium that Add stays in its place on the server's page, and that nothing hides or loses the focus. */
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
+import { startServer } from '../../support/process/server-process.ts';
+import {
+  addOneToEach,
+  addToNewKey,
+  chooseButton,
+  countPosts,
+  expectKeys,
+  holdResponses,
+  INCREMENTS,
+  isInView,
+  LONGEST_KEY,
+  nextFrame,
+  numbered,
+  openPage,
+  PHONE,
+  settled,
+} from './open-page.ts';
+
+const KEYS = numbered('k', 30);
+
+/** Makes the outcome of an increment unknown, so that the page shows its notice. */
+async function causeNotice(page: Page): Promise<void> {
+  await page.route(INCREMENTS, (route) => route.fulfill({ status: 504, json: {} }), { times: 1 });
+  await addToNewKey(page, 'tea');
+  await page.locator('#dismiss').waitFor();
+  await nextFrame(page);
+}
+
+describe.skipIf(!hasChromium).each<[string, BrowserContextOptions]>([
+  ['in a wide window', {}],
+  ['on a phone', PHONE],
+])(`the dock %s${chromiumSuffix}`, (_, options) => {
+  let browser: Browser;
+  beforeAll(async () => {
+    browser = await launchChromium();
+  });
+
+  /** Opens the page of a public server. The page has no token, so the server refuses its increments. */
+  async function open(): Promise<Page> {
+    const server = await startServer({ args: ['--public'], env: { TOKEN: 'the-token-of-this-test' } });
+    await addOneToEach(server, KEYS);
+    const page = await openPage(browser, server, options);
+    await expectKeys(page, KEYS);
+    await page.getByText('no peers').waitFor();
+    return page;
+  }
+
+  test('keeps Add in its place and uncovered, through scrolling, every message and the form for the token', async () => {
+    const page = await open();
+    const add = page.locator('#new button');
+    const place = await add.boundingBox();
+    const expectInPlace = async (): Promise<void> => {
+      await nextFrame(page);
+      expect([await add.boundingBox(), await isInView(page, '#new button')]).toEqual([place, true]);
+    };
+    await page.evaluate('scrollTo(0, 400)');
+    await expectInPlace();
+    await causeNotice(page);
+    await expectInPlace();
+    await page.locator('#new-key').fill(LONGEST_KEY);
+    await expectInPlace();
+    const { release } = await holdResponses(page, INCREMENTS);
+    await add.click();
+    await expectInPlace();
+    release();
+    await settled(page);
+    await page.locator('#token:focus').waitFor();
+    await expectInPlace();
+    expect(await isInView(page, '#token')).toBe(true);
+  });
+
+  test("and the table's header never cover a row's button that Tab or Shift+Tab has reached", async () => {
+    const page = await open();
+    await causeNotice(page);
+    await chooseButton(page, 'k100').focus();
+    for (const key of ['Tab', 'Shift+Tab']) {
+      for (let row = 1; row < KEYS.length; row++) {
+        await page.keyboard.press(key);
+        expect([key, row, await isInView(page, 'td button:focus')]).toEqual([key, row, true]);
+      }
+    }
+  });
+
+  test('does not cover the focused row when a notice appears', async () => {
+    const page = await open();
+    const button = chooseButton(page, 'k120');
+    await page.route(INCREMENTS, async (route) => {
+      await page.evaluate(`document.activeElement.scrollIntoView({ block: 'end' })`);
+      await route.fulfill({ status: 504, json: {} });
+    });
+    await button.press('Enter');
+    await page.locator('#new button').press('Enter');
+    await page.locator('#dismiss').waitFor();
+    await nextFrame(page);
+    expect(await isInView(page, 'tbody:focus')).toBe(true);
+  });
+
+  test('has Dismiss one Tab after Add, and then gives the focus to the form, where Enter adds nothing', async () => {
+    const page = await open();
+    await causeNotice(page);
+    await page.locator('#new-key').fill('coffee');
+    const posts = await countPosts(page);
+    await page.locator('#new button').press('Tab');
+    expect(await page.locator('#dismiss:focus').count()).toBe(1);
+    await page.keyboard.press('Enter');
+    await page.keyboard.press('Enter');
+    expect(await page.locator('#unknown').isVisible()).toBe(false);
+    expect([await page.locator('#new:focus-visible').count(), await posts()]).toEqual([1, 0]);
+  });
+});
