@@ -8,7 +8,7 @@
  * so the line moves to a notice, which stays until the user dismisses it.
  */
 import { increment } from './api.ts';
-import { byId } from './dom.ts';
+import { byId, find } from './dom.ts';
 import { formatCount } from './format.ts';
 import { provesRefusal, reasonOf } from './reasons.ts';
 
@@ -24,8 +24,9 @@ const unknownOutcomes = byId('unknown-outcomes', HTMLElement);
 
 byId('dismiss', HTMLElement).addEventListener('click', () => {
   unknownOutcomes.replaceChildren();
-  // The button disappears with the notice. The focus goes to the form, where a second Enter does nothing.
-  byId('new', HTMLElement).focus();
+  // The button disappears with the notice. The focus goes to a form, where a second Enter does nothing. That is the
+  // form that adds, unless the page is locked.
+  find(document, 'form:not([hidden])', HTMLElement).focus();
 });
 
 /** Describes an increment for a message, such as `1,000 to “likes”`. */

@@ -250,6 +250,17 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     await expectErrors(page, [NOT_ADDED, NOT_ACCEPTED]);
   });
 
+  test('has a form that gets the focus when the user dismisses a notice on a locked page', async () => {
+    const { page, rotate } = await open();
+    await enter(page, TOKEN);
+    await page.route(INCREMENTS, (route) => route.fulfill({ status: 504, json: {} }));
+    await addToListed(page, 'likes/tea');
+    await rotate();
+    await page.getByText(NOT_ACCEPTED).waitFor();
+    await page.locator('#dismiss').press('Enter');
+    expect(await page.locator('#unlock:focus-visible').count()).toBe(1);
+  });
+
   test('that the server has revoked locks the page again', async () => {
     const { page, rotate } = await open();
     await enter(page, TOKEN);
