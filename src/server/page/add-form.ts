@@ -37,9 +37,12 @@ export function setUpAddForm(onChange: () => void): void {
   });
 }
 
-/** Puts a row's key into the form. The form itself gets the focus, because a second Enter on one of its controls adds. */
+/**
+ * Puts a row's key into the form, with the amount 1, because an earlier amount may have been meant for another counter.
+ * The form itself gets the focus, because a second Enter on one of its controls adds.
+ */
 export function choose(chosen: Choice): void {
-  fill(chosen, amountField.value);
+  fill(chosen, '');
   form.focus();
 }
 

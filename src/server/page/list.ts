@@ -248,7 +248,9 @@ export class CounterList {
     const isFiltered = this.#prefix !== '';
     const isKnownEmpty = size === 0 && this.#end === null && !hasFailed;
     const isLoading = this.#end === undefined && !hasFailed;
-    table.hidden = size === 0;
+    // The old rows keep their space until the new list arrives, so that a scrolled page does not jump to its top.
+    table.hidden = (isLoading ? this.#rows.size : size) === 0;
+    table.classList.toggle('loading', isLoading);
     emptyHint.hidden = !isKnownEmpty || isFiltered;
     const none = isKnownEmpty && isFiltered ? 'No key begins with this prefix.' : '';
     if (isLoading) extent.textContent = 'Loading…';

@@ -38,6 +38,12 @@ export function describe({ key, amount }: Increment): HTMLElement {
   return description;
 }
 
+/** Puts a line at the top of a list of messages, and scrolls there, because the user may have scrolled the list down. */
+function showFirst(line: HTMLElement, list: HTMLElement): void {
+  list.prepend(line);
+  list.scrollTop = 0;
+}
+
 /** Never rejects: an error is shown on the page instead. */
 export async function addAndReport({ key, amount }: Increment): Promise<Outcome> {
   const line = document.createElement('p');
@@ -48,7 +54,7 @@ export async function addAndReport({ key, amount }: Increment): Promise<Outcome>
   };
   for (const result of outcomes.querySelectorAll('p:not(.pending)')) result.remove();
   say('pending', 'Adding ', '…');
-  outcomes.prepend(line);
+  showFirst(line, outcomes);
   try {
     await increment(key, amount);
     say('added', 'Added ', '.');
@@ -59,7 +65,7 @@ export async function addAndReport({ key, amount }: Increment): Promise<Outcome>
       return 'refused';
     }
     say('error', 'May or may not have added ', '. Look at the counter before you add again.');
-    unknownOutcomes.prepend(line);
+    showFirst(line, unknownOutcomes);
     return 'unknown';
   }
 }

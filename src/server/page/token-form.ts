@@ -1,8 +1,8 @@
 /**
  * Shows the state of the token: the form that asks for a token, and the button that opens the form again.
  *
- * A locked page shows the form in place of the counters. Otherwise, the form opens above the form that adds. It never
- * covers Add, so a click that arrives just after it has closed cannot add.
+ * A locked page shows the form in place of the counters. Otherwise, the form opens above the form that adds, where it
+ * does not cover Add, so that a click which arrives just after it has closed cannot add.
  */
 import { byId, setLine } from './dom.ts';
 import { askForToken, cancelToken, enterToken, onTokenState, type TokenState, tokenState } from './token.ts';

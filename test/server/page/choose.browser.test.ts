@@ -177,6 +177,18 @@ describe.skipIf(!hasChromium)(`choosing a counter in the list${chromiumSuffix}`,
     expect((await server.read(' likes ')).value).toBe(2);
   });
 
+  test('does not take over the refused amount of another counter', async () => {
+    const server = await startServer();
+    await server.increment('full', Number.MAX_SAFE_INTEGER);
+    await server.increment('likes');
+    const page = await openPage(browser, server);
+    await addToNewKey(page, 'full', '500');
+    await eventually(async () => expect(await fieldsOf(page)).toEqual(['full', '500']));
+    await addToListed(page, 'likes');
+    await settled(page);
+    expect((await server.read('likes')).value).toBe(2);
+  });
+
   test('and then editing the key makes it a typed key, which is trimmed', async () => {
     const { page } = await openWith([' likes ']);
     await page.locator('td button').click();

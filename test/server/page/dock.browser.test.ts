@@ -12,6 +12,7 @@ import {
   holdResponses,
   INCREMENTS,
   isInView,
+  LISTS,
   LONGEST_KEY,
   nextFrame,
   numbered,
@@ -97,6 +98,37 @@ describe.skipIf(!hasChromium).each<[string, BrowserContextOptions]>([
     await page.locator('#dismiss').waitFor();
     await nextFrame(page);
     expect(await isInView(page, 'tbody:focus')).toBe(true);
+  });
+
+  test('shows a new unknown outcome, although the user has scrolled down to the earlier ones', async () => {
+    const page = await open();
+    for (let n = 0; n < 12; n++) await causeNotice(page);
+    await settled(page);
+    await page.locator('#unknown-outcomes p').last().scrollIntoViewIfNeeded();
+    expect(await isInView(page, '#unknown-outcomes p')).toBe(false);
+    await causeNotice(page);
+    await settled(page);
+    expect(await isInView(page, '#unknown-outcomes p')).toBe(true);
+  });
+
+  test('dims Add while the form has no key, because a click would do nothing', async () => {
+    const page = await open();
+    const opacity = () => page.evaluate(`getComputedStyle(document.querySelector('#new button')).opacity`);
+    const whileEmpty = await opacity();
+    await chooseButton(page, 'k100').click();
+    expect([whileEmpty, await opacity()]).toEqual(['0.5', '1']);
+  });
+
+  test('and a scrolled list stay in place while the user types a filter and the list loads', async () => {
+    const page = await open();
+    await page.locator('#prefix').focus();
+    await page.evaluate('scrollTo(0, 40)');
+    const { answered } = await holdResponses(page, LISTS);
+    await page.keyboard.type('k');
+    await answered;
+    await nextFrame(page);
+    await expectKeys(page, []);
+    expect(await page.evaluate('scrollY')).toBe(40);
   });
 
   test('has Dismiss one Tab after Add, and then gives the focus to the form, where Enter adds nothing', async () => {

@@ -82,7 +82,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
         'g-counter-server',
         'n1',
         'healthy',
-        'This server requires a token. It is kept until this tab is closed.',
+        'This server requires a token. The token is kept until this tab is closed.',
         'Use token',
         'n1: no peers',
       ]),
