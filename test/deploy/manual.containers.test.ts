@@ -238,6 +238,20 @@ describe.skipIf(DOCKER.missing !== undefined)(
       await eventually(async () => expect(await like('ann')).toBe(102));
     });
 
+    test('a restore under Compose goes into the service that has the node id of the backup, whatever its name', async () => {
+      const file = 'deploy/compose.yaml';
+      const renameThird = `sed 's/NODE_ID: node-3/NODE_ID: third/' ${file} > renamed && mv renamed ${file}`;
+      const { operator, urls, token, backUp, allHave } = await start({
+        ...COMPOSE,
+        install: [renameThird, ...COMPOSE.install],
+      });
+      await operator.follow(COMPOSE.restore, { backup: await backUp() });
+      await allHave(100);
+      expect(await operator.follow(CHECK, { url: urls[0] ?? '', token: token() })).toContain(
+        '"node_id":"node-1"',
+      );
+    });
+
     test("a cluster that has run refuses another server's backup, and keeps its counts and its node ids", async () => {
       const backup = await start(DOCKER).then(async ({ operator, backUp }) =>
         join(operator.directory, await backUp()),
