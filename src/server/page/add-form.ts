@@ -38,11 +38,11 @@ export function setUpAddForm(onChange: () => void): void {
 }
 
 /**
- * Puts a row's key into the form, with the amount 1, because an earlier amount may have been meant for another counter.
+ * Puts a row's key into the form. If the form has a key already, its amount is cleared, because it belongs to that key.
  * The form itself gets the focus, because a second Enter on one of its controls adds.
  */
 export function choose(chosen: Choice): void {
-  fill(chosen, '');
+  fill(chosen, keyField.value === '' ? amountField.value : '');
   form.focus();
 }
 

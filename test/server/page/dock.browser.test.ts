@@ -128,7 +128,7 @@ describe.skipIf(!hasChromium).each<[string, BrowserContextOptions]>([
     await answered;
     await nextFrame(page);
     await expectKeys(page, []);
-    expect(await page.evaluate('scrollY')).toBe(40);
+    expect([await page.evaluate('scrollY'), await isInView(page, '#shown')]).toEqual([40, true]);
   });
 
   test('has Dismiss one Tab after Add, and then gives the focus to the form, where Enter adds nothing', async () => {
