@@ -151,6 +151,15 @@ describe.each([ONCE, OWN_KEY, { ...ONCE, ...OWN_KEY }])('a call with %j', (optio
     expect(await timed(sender.flush())).toEqual([undefined, 0]);
   });
 
+  test('fails over on etcd if the client has to check the other servers again', async () => {
+    const shared = { scope: 'store', store: new FakeStore() } as const;
+    const { clock, server, other, add } = begin({ servers: [shared, shared] });
+    other.outage = 'no connection';
+    await clock.run(add('b'));
+    [server.outage, other.outage] = ['no connection', undefined];
+    expect(await clock.run(add('a', 1, { ...options, timeoutMs: 1000 }))).toBe(1);
+  });
+
   test('does not lead the client to the first server on etcd', async () => {
     const shared = { scope: 'store', store: new FakeStore() } as const;
     const { clock, server, add, pass } = begin({ servers: [shared, shared] });
@@ -305,6 +314,13 @@ describe('a plain call of a new client', () => {
     const { servers, add, timed } = begin({ servers: [...NAMED, { name: 'third-server' }] });
     for (const [index, delayMs] of [500, 1, 40].entries()) Object.assign(servers[index] ?? {}, { delayMs });
     expect(await timed(add('a'))).toEqual([1, 52]);
+  });
+
+  test('does not count the wait from a health check that has failed', async () => {
+    const { clock, servers, server, other, add } = begin({ servers: [...NAMED, { name: 'third-server' }] });
+    for (const third of servers.slice(2)) third.outage = 'no connection';
+    [server.delayMs, other.delayMs] = [100, 60];
+    expect([await clock.run(add('a')), server.value('a')]).toEqual([1, 1]);
   });
 
   test('stops waiting as soon as the first server has failed its health check', async () => {
