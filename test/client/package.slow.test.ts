@@ -81,7 +81,8 @@ test('the package contains exactly the programs, the entry points with their typ
 test('the package contains every file in docs/ and deploy/ that the manual mentions', () => {
   const named = [...allText.matchAll(/(?<![\w./-])(?:docs|deploy)\/[\w./-]*\.\w+/g)].map(String);
   expect(named).toContain('docs/likes.js');
-  expect(named.filter((path) => !files.includes(path))).toEqual([]);
+  // A restore writes deploy/.env.
+  expect(named.filter((path) => !files.includes(path) && path !== 'deploy/.env')).toEqual([]);
 });
 
 test('the package contains every file that the manual links to', () => {

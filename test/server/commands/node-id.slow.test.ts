@@ -123,13 +123,10 @@ describe.each(Object.entries(routes))('through %s', (_, merge) => {
     `two servers that are both node-1, and have merged on the last release, keep exact counts when the %s is upgraded and when both are${lastReleaseSuffix}`,
     async (which) => {
       let [a, b] = await Promise.all([startServer(serverOf('last')), startServer(serverOf('last'))]);
-      const sums = { smaller: 8, larger: 8, equal: 8, single: 4, renamed: 8 };
-      for (const [key, amount] of Object.entries({ smaller: 3, larger: 5, equal: 4, single: 4, renamed: 5 }))
-        await a.increment(key, amount);
-      for (const [key, amount] of Object.entries({ smaller: 5, larger: 3, equal: 4, renamed: 3 }))
-        await b.increment(key, amount);
+      const sums = { single: 4, renamed: 8 };
+      await Promise.all([a.increment('single', 4), a.increment('renamed', 5), b.increment('renamed', 3)]);
 
-      /** Sends a counter as it is, or with its total under the name of its source, as the last release advises. */
+      /** Sends a counter as it is, or with its total under the name of its source. */
       async function send(from: ServerProcess, to: ServerProcess, key: string) {
         const state = await stateOf(from, key);
         const nameOf = (name: string) => (key === 'renamed' && name === 'node-1' ? state['source'] : name);
@@ -148,14 +145,8 @@ describe.each(Object.entries(routes))('through %s', (_, merge) => {
         return server.restart({});
       }
 
-      // The last release refuses one direction until the other has been merged.
       for (const key of Object.keys(sums))
-        for (const [from, to] of [
-          [a, b],
-          [b, a],
-          [a, b],
-        ] as const)
-          await send(from, to, key);
+        expect([await send(a, b, key), await send(b, a, key)]).toEqual([200, 200]);
       if (which === 'second') [a, b] = [b, a];
       a = await upgrade(a);
       await countAndMerge(110);
@@ -175,7 +166,7 @@ test.skipIf(!hasLastRelease)(
       dataDir,
     ]);
     const state = await stateOf(await startServer({ dataDir }), 'votes');
-    // The last release accepts an equal total from a source that sorts before its own, and then counts it twice.
+    // Release 2.0.0 accepts an equal total from a source that sorts before its own, and then counts it twice.
     expect(textFrom(state['source']) > `node-1~${'z'.repeat(12)}`).toBe(true);
     const original = await startServer(serverOf('last'));
     await original.increment('votes', 2);

@@ -133,16 +133,20 @@ const contentsOf = (directory: string) =>
 /** Follows steps 2 to 5 of the guide with `other` as the main copy, and resolves with the value of `n` in that copy. */
 async function combine(cwd: string, dataDir: string, method: string) {
   await shell(cwd, blockWith('restore own').replace('/var/lib/g-counter', shellWord(dataDir)));
-  const servers = blockWith('--port 0')
-    .split('\n')
-    .map((line) => new Program('sh', ['-c', `exec ${line.replace(/&$/, '')}`], { cwd, env: INSTALLED }));
+  const copy_token = 'the-token-of-the-copies';
+  const env = { ...INSTALLED, copy_token };
+  // Each server gets a shell of its own, so that its log shows which copy it serves.
+  const servers = (blockWith('--port 0').match(/^TOKEN=.*(?=&$)/gm) ?? []).map(
+    (line) => new Program('sh', ['-c', `exec env ${line}`], { cwd, env }),
+  );
   const [second, main] = await Promise.all(
     servers.map((server) => server.until(() => /"serving (http:[^"]+)"/.exec(server.stderr)?.[1])),
   );
+  const headers = { authorization: `Bearer ${copy_token}` };
   // If the copy had kept the replica id of its original, a merge would hide some of these increments.
-  await fetch(`${main}/counter/incr/n?amount=300`, { method: 'POST' });
-  await shell(cwd, blockWith(method), { main, second });
-  const { value } = counterFrom(await (await fetch(`${main}/counter/n`)).json());
+  await fetch(`${main}/counter/incr/n?amount=300`, { method: 'POST', headers });
+  await shell(cwd, blockWith(method), { main, second, copy_token });
+  const { value } = counterFrom(await (await fetch(`${main}/counter/n`, { headers })).json());
   for (const server of servers) await server.kill('SIGTERM');
   return value;
 }

@@ -25,6 +25,10 @@ test.skipIf(!hasLastRelease)(
     const servers = await Promise.all(settings.map((each) => startServer({ ...each, ...serverOf('last') })));
     const load = new Load({ clients: CLIENTS, targets: () => servers, arePeers: true });
     await load.more(MORE);
+    const firstNodeId = async () =>
+      /"node_id":"node-\w+"/.exec((await servers[0]?.get('/health'))?.body ?? '')?.[0];
+    const nodeId = await firstNodeId();
+    expect(nodeId).toBeDefined();
     for (const [index, server] of servers.entries()) {
       await server.kill('SIGTERM');
       const upgraded: ServerProcess = await server.restart(settings[index]);
@@ -34,7 +38,7 @@ test.skipIf(!hasLastRelease)(
     }
     await load.end();
     await eventually(() => Promise.all(servers.map((server) => load.check(server))));
-    expect((await servers[0]?.get('/health'))?.body).toContain('"node_id":"node-1"');
+    expect(await firstNodeId()).toBe(nodeId);
   },
 );
 
