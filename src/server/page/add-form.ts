@@ -38,11 +38,12 @@ export function setUpAddForm(onChange: () => void): void {
 }
 
 /**
- * Puts a row's key into the form. If the form has a key already, its amount is cleared, because it belongs to that key.
+ * Puts a row's key into the form. If the form has another key, the amount is cleared, because it belongs to that key.
  * The form itself gets the focus, because a second Enter on one of its controls adds.
  */
 export function choose(chosen: Choice): void {
-  fill(chosen, keyField.value === '' ? amountField.value : '');
+  const { key } = intended();
+  fill(chosen, key === '' || key === chosen.key ? amountField.value : '');
   form.focus();
 }
 

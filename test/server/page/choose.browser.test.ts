@@ -189,14 +189,17 @@ describe.skipIf(!hasChromium)(`choosing a counter in the list${chromiumSuffix}`,
     expect((await server.read('likes')).value).toBe(2);
   });
 
-  test('keeps an amount that the user has typed into the empty form', async () => {
-    const server = await startServer();
-    await server.increment('likes');
-    const page = await openPage(browser, server);
-    await page.locator('#new-amount').fill('50');
-    await chooseButton(page, 'likes').click();
-    expect(await fieldsOf(page)).toEqual(['likes', '50']);
-  });
+  test.each(['click', 'dblclick'])(
+    'keeps an amount that the user has typed into the empty form: %s',
+    async (press) => {
+      const server = await startServer();
+      await server.increment('likes');
+      const page = await openPage(browser, server);
+      await page.locator('#new-amount').fill('50');
+      await chooseButton(page, 'likes')[press]();
+      expect(await fieldsOf(page)).toEqual(['likes', '50']);
+    },
+  );
 
   test('and then editing the key makes it a typed key, which is trimmed', async () => {
     const { page } = await openWith([' likes ']);
