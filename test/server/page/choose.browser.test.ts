@@ -189,7 +189,7 @@ describe.skipIf(!hasChromium)(`choosing a counter in the list${chromiumSuffix}`,
     expect((await server.read('likes')).value).toBe(2);
   });
 
-  test.each(['click', 'dblclick'])(
+  test.each(['click', 'dblclick'] as const)(
     'keeps an amount that the user has typed into the empty form: %s',
     async (press) => {
       const server = await startServer();
