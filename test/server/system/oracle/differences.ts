@@ -38,16 +38,7 @@ export interface Difference<Subject> {
 }
 
 /** The differences for a request that is sent twice (see requests.ts). */
-export const ofRequests: readonly Difference<Case>[] = [
-  {
-    note: '`GET /counters/values` ignores `include=nodes`',
-    lostFields: ['counters.nodes', 'counters.floor'],
-    explains: ({ added }, { before, now }) =>
-      added.some(({ name, text }) => name === '?include' && text === 'nodes') &&
-      [...before.statuses, ...now.statuses].every((status) => status === '200') &&
-      now.counted === before.counted,
-  },
-];
+export const ofRequests: readonly Difference<Case>[] = [];
 
 /** The differences for a request that is repeated after an event, such as a restart (see sequences.ts). */
 export const ofSequences: readonly Difference<Sequence>[] = [];
