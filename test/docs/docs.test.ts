@@ -269,7 +269,7 @@ test('the docs list exactly the routes of the server, and say correctly which of
     const [request = ''] = requestsIn(first);
     const [method, path = ''] = request.split(' ');
     const route = routeOf(path)?.route;
-    const mark = route?.access === undefined ? '' : route.access === 'read' ? 'read' : 'yes';
+    const mark = route?.access === undefined ? '' : route.access.startsWith('read') ? 'read' : 'yes';
     expect([path, route?.method, mark]).toEqual([path, method, cells.get('token')]);
     return route?.name ?? '';
   });

@@ -28,7 +28,7 @@ export const accessFlags = {
   ),
   isPublic: flag.toggle(
     '--public',
-    'let anybody read and list all counters and the metrics, although the server has a token',
+    'let anybody read and list all counters, the metrics and the addresses of the servers, although the server has a token',
   ),
   isPrivate: flag.toggle(
     '--private',

@@ -63,11 +63,12 @@ export function checkHost(
  * The level of access that a route requires, if the server has a token:
  *
  * - `read`: any token, unless the server is public. The handler checks which counters the token may read.
+ * - `read-all`: a token that may read all counters, unless the server is public.
  * - `increment`: any token. The handler checks which counters a restricted token may increment.
  * - `token`: an unrestricted token.
  * - `local`: an unrestricted token. If the server has none, the request must come from this machine.
  */
-export type Needed = 'read' | 'increment' | 'token' | 'local';
+export type Needed = 'read' | 'read-all' | 'increment' | 'token' | 'local';
 
 /**
  * Checks a request's origin, token and address, in this order, and throws an ApiError if one is not permitted. Returns
@@ -97,6 +98,11 @@ function check(
   if (request.method === 'POST') checkOrigin(access, request, authority);
   if (needed === undefined) return 'everything';
   if (needed === 'read') return readGrantOf(access, request, query);
+  if (needed === 'read-all') {
+    const grant = readGrantOf(access, request, query);
+    checkReadAll(grant, '');
+    return grant;
+  }
   if (needed === 'increment') return grantOf(access, request, query);
   if (grantOf(access, request) !== 'everything') {
     throw new ApiError(

@@ -20,6 +20,7 @@ const address = '192.0.2.2:8080';
 export const peers = route('GET /peers', {
   name: 'peers',
   needs: 'cluster',
+  access: 'read-all',
   words: {
     tag: 'Cluster',
     summary: 'List the peers',
@@ -185,6 +186,7 @@ const apiWordOf = (word: MemberState | Source): string => apiWords.get(word) ?? 
 export const discovery = route('GET /discovery', {
   name: 'discovery',
   needs: 'cluster',
+  access: 'read-all',
   words: {
     tag: 'Cluster',
     summary: 'Show the state of other servers',

@@ -75,7 +75,7 @@ const tags: Readonly<Record<RouteDocs['tag'], string>> = {
 
 const securityOf = ({ access }: Route): readonly Schema[] => {
   if (access === undefined) return [];
-  const isRestricted = access === 'read' || access === 'increment';
+  const isRestricted = access !== 'token' && access !== 'local';
   return [{ token: [] }, ...(isRestricted ? [{ tokenInQuery: [] }] : []), {}];
 };
 

@@ -7,12 +7,12 @@ import { routes } from '../../../src/server/http/routes.ts';
 import { errorOf } from '../../support/http/api-error.ts';
 import { until } from '../../support/eventually.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
-import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
+import { isOnEtcd, type ServerProcess, startServer } from '../../support/process/server-process.ts';
 
-const [TOKEN, LATER] = ['c47d'.repeat(16), '3e9a'.repeat(16)];
+const [TOKEN, LATER, MONITOR] = ['c47d'.repeat(16), '3e9a'.repeat(16), '81b5'.repeat(16)];
 
-/** Add a route here only if a stranger may use it. None of these shows a key or a value, or changes a counter. */
-const OPEN = ['/', '/robots.txt', '/openapi.json', '/health', '/slots', '/peers', '/discovery'];
+/** Add a route here only if a stranger may use it. None of these shows a key, a value or a peer, or changes a counter. */
+const OPEN = ['/', '/robots.txt', '/openapi.json', '/health'];
 /** These routes have a guard of their own: a signature, and the prefixes of `--count-views`. */
 const GUARDED_OTHERWISE = ['/peer', '/views/{key}.svg'];
 
@@ -26,19 +26,39 @@ async function statusOf({ port }: ServerProcess, { method, path }: Route): Promi
   return response.status;
 }
 
+const restricted = join(temporaryDirectory(), 'tokens');
+writeFileSync(restricted, `${MONITOR} read\nblog read likes/\nblog increment likes/\n`);
+
 const [closed, open] = await Promise.all([
-  startServer({ args: ['--count-views', 'views/'], env: { TOKEN } }),
+  startServer({ args: ['--count-views', 'views/', '--tokens-file', restricted], env: { TOKEN } }),
   startServer({ args: ['--public'], env: { TOKEN } }),
 ]);
+
+/** The status of a permitted read. Only servers on disks have peers, and only servers on etcd have slots. */
+const statusOfRead = (path: string): number =>
+  (isOnEtcd ? ['/peers', '/discovery'] : ['/slots']).includes(path) ? 501 : 200;
 
 test.each(closedRoutes)('by default, $method $path requires a token', async (route) => {
   expect(await statusOf(closed, route)).toBe(401);
 });
 
-test.each(closedRoutes)('with --public, $method $path is only open if it reads counters', async (route) => {
+test.each(closedRoutes)('with --public, $method $path is only open if it is a read', async (route) => {
   const isRead = route.method === 'GET' && !['/backup', '/counter/sync/{key}'].includes(route.path);
-  expect(await statusOf(open, route)).toBe(isRead ? 200 : 401);
+  expect(await statusOf(open, route)).toBe(isRead ? statusOfRead(route.path) : 401);
 });
+
+test.each(['/metrics', '/peers', '/discovery', '/slots'])(
+  'GET %s requires the main token, or a restricted token that may read all counters',
+  async (path) => {
+    const statusWith = async (token: string): Promise<number> =>
+      (await closed.get(path, { authorization: `Bearer ${token}` })).status;
+    expect(await statusWith(TOKEN)).toBe(statusOfRead(path));
+    expect(await statusWith(MONITOR)).toBe(statusOfRead(path));
+    expect((await closed.get(`${path}?token=${MONITOR}`)).status).toBe(statusOfRead(path));
+    expect(await statusWith('blog')).toBe(403);
+    expect(await statusWith('wrong')).toBe(401);
+  },
+);
 
 test('without a token, a view only counts and shows its badge below a prefix of --count-views', async () => {
   expect((await closed.get('/views/views%2Ftea.svg')).body).toContain('>1<');

@@ -192,19 +192,19 @@ export class Container {
 
   /** Resolves with the value of a counter, or with undefined if the server does not respond with 200. */
   async value(key: string): Promise<number | undefined> {
-    const answer = await this.#read(key);
+    const answer = await this.#get(`/counter/${key}`);
     return answer?.status === 200 ? numberFrom(objectFrom(parseJson(answer.body))['value']) : undefined;
   }
 
   /** Resolves with the replica ids that have a total in a counter. */
   async replicas(key: string): Promise<string[]> {
-    const answer = await this.#read(key);
+    const answer = await this.#get(`/counter/${key}`);
     return Object.keys(objectFrom(objectFrom(parseJson(answer?.body ?? ''))['nodes']));
   }
 
   /** Resolves with the addresses of the server's peers, or with undefined if the server does not respond. */
   async peers(): Promise<unknown> {
-    const answer = await this.#fetch('/peers');
+    const answer = await this.#get('/peers');
     return answer === undefined ? undefined : parseJson(answer.body);
   }
 
@@ -224,8 +224,8 @@ export class Container {
     return numberFrom(objectFrom(parseJson(await this.evaluate(script)))['new_value']);
   }
 
-  #read(key: string): Promise<{ status: number; body: string } | undefined> {
-    return this.#fetch(`/counter/${key}`, { headers: { authorization: `Bearer ${this.#token()}` } });
+  #get(path: string): Promise<{ status: number; body: string } | undefined> {
+    return this.#fetch(path, { headers: { authorization: `Bearer ${this.#token()}` } });
   }
 
   async #fetch(path: string, init: RequestInit = {}): Promise<{ status: number; body: string } | undefined> {

@@ -83,7 +83,7 @@ export async function add(server: ServerProcess, amount?: number): Promise<numbe
 }
 
 export const peersOf = async (server: ServerProcess): Promise<string[]> =>
-  listFrom(jsonOf(await server.get('/peers'))).map(textFrom);
+  listFrom(jsonOf(await server.get('/peers', server.authorization))).map(textFrom);
 
 /** Resolves with the list of peers of each server. */
 export const allPeersOf = (servers: readonly ServerProcess[]): Promise<string[][]> =>
@@ -102,7 +102,7 @@ export const together = (servers: readonly ServerProcess[]): Promise<void> =>
 
 /** Resolves with the number of the latest beacon that `by` has received from `from`, or with -1 if there is none. */
 export async function beaconHeard(by: ServerProcess, from: ServerProcess): Promise<number> {
-  const { heard } = objectFrom(jsonOf(await by.get('/discovery')));
+  const { heard } = objectFrom(jsonOf(await by.get('/discovery', by.authorization)));
   const entry = listFrom(heard)
     .map(objectFrom)
     .find(({ id }) => id === addressOf(from));
