@@ -10,7 +10,8 @@ export interface IncrementOptions extends CallOptions {
   /**
    * Identifies a visitor who should be counted only once, in 1 to 256 bytes. If the server remembers an earlier
    * increment of this counter with the same `once`, the new one is not counted. Either way, the call resolves with the
-   * counter's value. In a cluster, the call only goes to the first endpoint, and waits while that server is down.
+   * counter's value. All senders share a counter's visitors, so the id of a job must also name its sender and its queue.
+   * In a cluster, the call only goes to the first endpoint, and waits while that server is down.
    */
   readonly once?: string;
   /**
