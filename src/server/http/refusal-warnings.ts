@@ -6,36 +6,27 @@
  * the sender has percent-encoded the whole query.
  */
 import type { Clock } from '../../common/runtime/clock.ts';
-import type { Log } from '../../common/runtime/log.ts';
-import { ApiError, type ErrorCode } from '../store/api-error.ts';
+import { atMostHourly, type Log } from '../../common/runtime/log.ts';
+import { ApiError } from '../store/api-error.ts';
 import { UnknownParameterError } from './query.ts';
 
-const INTERVAL_MS = 3_600_000;
-
 export class RefusalWarnings {
-  readonly #clock: Clock;
-  readonly #warn: Log;
-  /** The time of the last warning for each error code. */
-  readonly #warnedMs = new Map<ErrorCode, number>();
+  readonly #warnOfParameter: Log;
+  readonly #warnOfProxy: Log;
 
   constructor(clock: Clock, warn: Log) {
-    this.#clock = clock;
-    this.#warn = warn;
+    this.#warnOfParameter = atMostHourly(clock, warn);
+    this.#warnOfProxy = atMostHourly(clock, warn);
   }
 
   /** Takes the error with which a request has failed, and logs it if it is such a refusal. */
   note(error: unknown): void {
     if (error instanceof UnknownParameterError) {
-      this.#log(error.code, 'increments', 'the query has an unknown parameter, which the response names');
+      this.#warnOfParameter(
+        'increments are being refused: the query has an unknown parameter, which the response names',
+      );
     } else if (error instanceof ApiError && error.code === 'not_local') {
-      this.#log(error.code, 'requests', error.message);
+      this.#warnOfProxy(`requests are being refused: ${error.message}`);
     }
-  }
-
-  #log(code: ErrorCode, what: string, why: string): void {
-    const nowMs = this.#clock.nowMs();
-    if (nowMs - (this.#warnedMs.get(code) ?? -Infinity) < INTERVAL_MS) return;
-    this.#warnedMs.set(code, nowMs);
-    this.#warn(`${what} are being refused: ${why}. This warning appears at most once an hour`);
   }
 }

@@ -4,7 +4,8 @@
  * A visitor is the text that a client passes as `once`. Only a short hash of that text and the counter's key is stored.
  * When the limit on visitors is reached, we forget old visitors instead of refusing new ones. Visitors of view counters
  * (`--count-views`) are forgotten first, so that page views cannot push out likes. After those, we forget the oldest
- * visitors of the counter that has the most.
+ * visitors of the counter that has the most. Those visitors are *displaced*: their repeats count again within the window,
+ * so the engines log a warning.
  */
 import { createHash } from 'node:crypto';
 
@@ -38,6 +39,9 @@ const HASH_CHARS = 8;
 const HOUR_CHARS = 4;
 const ENTRY_CHARS = COUNTER_CHARS + HASH_CHARS + HOUR_CHARS;
 export const HOUR_MS = 3_600_000;
+
+export const DISPLACED_WARNING =
+  'the limit of --max-visitors is reached, so visitors are forgotten early, and their repeats count again: raise that limit';
 
 const digest = (text: string): string => createHash('sha256').update(text).digest('base64');
 
@@ -88,6 +92,7 @@ export class Visitors {
   #size = 0;
   /** The cutoff of the last expiry pass, in hours on the log's clock. Earlier visits have been forgotten. */
   #fromHour = -Infinity;
+  #hasDisplaced = false;
 
   constructor(limits: VisitorLimits) {
     this.setLimits(limits);
@@ -150,7 +155,15 @@ export class Visitors {
       const first = this.#firstToForget();
       if (first === undefined) return;
       this.#forgetEarliestOf(first);
+      this.#hasDisplaced ||= first.name !== VIEWS;
     }
+  }
+
+  /** Returns whether a visitor has been displaced since the previous call. */
+  takeDisplaced(): boolean {
+    const hasDisplaced = this.#hasDisplaced;
+    this.#hasDisplaced = false;
+    return hasDisplaced;
   }
 
   /**

@@ -31,7 +31,7 @@ import {
 } from '../../../common/crdt/replica-id.ts';
 import { type Clock, pause, type Timer, within } from '../../../common/runtime/clock.ts';
 import type { Files } from '../../../common/runtime/files.ts';
-import type { Log } from '../../../common/runtime/log.ts';
+import { atMostHourly, type Log } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { ApiError } from '../api-error.ts';
 import type { Counters } from '../counters.ts';
@@ -52,7 +52,7 @@ import type {
   Store,
   StoreLimits,
 } from '../store.ts';
-import type { Visitors } from '../visitors.ts';
+import { DISPLACED_WARNING, type Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
 import { DirectoryError, LostLogError } from './directory-check.ts';
 import { GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
@@ -212,11 +212,18 @@ export class DiskStore implements Store {
       onFailure: (error) => this.#fail(error),
       onWritten: () => this.#rescue.discard(),
     });
+    const warnHourly = atMostHourly(clock, warn);
+    const warnIfDisplaced = (): void => {
+      if (visitors.takeDisplaced()) warnHourly(DISPLACED_WARNING);
+    };
+    // Recovery displaces visitors too, if the log has more of them than the limit allows.
+    warnIfDisplaced();
     this.#groupCommit = new GroupCommit({
       ...shared,
       afterThisTurn,
       onCommit: ({ increments }, durationMs) => {
         this.#snapshotter.changed();
+        warnIfDisplaced();
         onCommit(increments, durationMs);
       },
       onFailure: (error) => this.#fail(error),
