@@ -3,7 +3,7 @@ import { plus } from '../../../../common/crdt/g-counter.ts';
 import { nameFault } from '../../../../common/crdt/names.ts';
 import { chooseColumns, type ColumnOptions, type Columns, isSameName, labelOf, ownFirst } from './columns.ts';
 import { csvTable } from './csv.ts';
-import { EncodedKeys } from './encoded-keys.ts';
+import { EncodedKeys, isMisread } from './encoded-keys.ts';
 import { InvalidPaths } from './invalid-paths.ts';
 import { type JsonOptions, jsonTable, looksLikeJson } from './json.ts';
 import { CountReader, type Mark } from './numbers.ts';
@@ -162,9 +162,11 @@ function exportedTotalsOf(table: Table): Counts['exportedTotals'] {
 
 /**
  * Returns the counter key for a cell, after applying `--prefix` and `--paths`. With `--paths`, returns undefined for a
- * path whose key is invalid, so that its row is left out. Throws a BadFile for any other invalid key.
+ * path whose key is invalid, so that its row is left out. Throws a BadFile for any other invalid key, and for one that
+ * points to a wrong encoding.
  */
-function keyOf(cell: Cell, line: number, { prefix = '', paths = false }: KeyOptions): string | undefined {
+function keyOf(cell: Cell, line: number, options: ReadOptions): string | undefined {
+  const { prefix = '', paths = false, encoding = 'utf-8' } = options;
   // A JSON number above 2^53 - 1 has been rounded by the parser, so it may not be the key that the file has.
   if (typeof cell === 'number' && !Number.isSafeInteger(cell)) {
     throw new BadFile(
@@ -174,15 +176,20 @@ function keyOf(cell: Cell, line: number, { prefix = '', paths = false }: KeyOpti
   }
   const name = String(cell);
   const key = paths ? keyOfPath(prefix, name) : prefix + name;
-  if (key === undefined) return undefined;
-  const fault = nameFault(key);
+  const fault = key === undefined ? 'is not a valid URL' : nameFault(key);
   if (fault === undefined) return key;
+  if (isMisread(name, encoding)) {
+    throw new BadFile(
+      `the key ${shown(name)} has control characters that are letters in other encodings: choose another --encoding, or if ${encoding} is right, remove the row`,
+      line,
+    );
+  }
   const isPath = looksLikePath(name);
   if (isPath && paths) return undefined;
   const remedy = isPath
     ? 'add --paths, which decodes paths, drops queries, and leaves out paths that are still invalid'
     : 'correct or remove the row';
-  throw new BadFile(`the key ${shown(key)} ${fault}: ${remedy}`, line);
+  throw new BadFile(`the key ${shown(key ?? name)} ${fault}: ${remedy}`, line);
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * Chooses the keys that the preview shows if `--encoding` is given.
+ * Helps to notice a wrong `--encoding`, mainly by choosing the keys that the preview shows.
  *
  * Most bytes are valid in several encodings, so only the user can see that `/łódź` has become `/³ódŸ`. Similar
  * encodings differ in only a few letters, so each chosen key has a letter that the keys before it lack.
@@ -7,6 +7,13 @@
 import { printable } from '../../../../common/runtime/quoting.ts';
 
 const MAX_KEYS = 10;
+
+/**
+ * Whether a name has a character from U+0080 to U+009F, although the encoding is not a form of Unicode. Such encodings
+ * turn the letters of other encodings into these control characters: `è` in `macintosh` is U+008F in `windows-1252`.
+ */
+export const isMisread = (name: string, encoding: string): boolean =>
+  /[\u0080-\u009f]/.test(name) && !/^(?:utf-|gb18030)/.test(encoding);
 
 export class EncodedKeys {
   readonly #encoding: string;

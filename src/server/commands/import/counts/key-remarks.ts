@@ -12,6 +12,12 @@ export interface KeyOptions {
 /** The number of addresses that are remembered in order to find two that `--paths` would turn into the same key. */
 const MAX_ADDRESSES = 50_000;
 
+/**
+ * Matches a name that seems to begin with a host: with `www.`, or with a domain, an IPv4 address or a port before its
+ * first slash. A relative path such as `node.js/intro` matches too, so this must never change a key.
+ */
+const HOST_FIRST = /^(?:www\.|[^\s/?#]+(?:\.\p{L}[\p{L}\d-]+|(?:\.\d+){3}|:\d+)\/)/iu;
+
 /** Is given the keys of a file one by one, and keeps an example of each kind of key that deserves a remark. */
 export class KeyRemarks {
   readonly #prefix: string;
@@ -19,6 +25,8 @@ export class KeyRemarks {
   #first: string | undefined;
   #areNumbers = true;
   #nonPath: string | undefined;
+  /** A key that seems to be a URL without its scheme. */
+  #withHost: string | undefined;
   /** A key that begins with a letter or digit, and so needs a separator after the prefix. */
   #word: string | undefined;
   /** The number of paths that `--paths` would change, and the first of them. */
@@ -39,7 +47,8 @@ export class KeyRemarks {
     this.#first ??= name;
     this.#areNumbers &&= /^\d+$/.test(name);
     if (!looksLikePath(name)) {
-      this.#nonPath ??= name;
+      if (this.#paths && HOST_FIRST.test(name)) this.#withHost ??= name;
+      else this.#nonPath ??= name;
       if (/^[\p{L}\p{N}]/u.test(name)) this.#word ??= name;
       if (!this.#paths) return;
     }
@@ -76,6 +85,11 @@ export class KeyRemarks {
     if (this.#nonPath !== undefined) {
       lines.push(
         `warning: ${shown(this.#nonPath)} is neither a path nor a URL, and becomes the key ${this.#converted(this.#nonPath)}`,
+      );
+    }
+    if (this.#withHost !== undefined) {
+      lines.push(
+        `warning: ${shown(this.#withHost)} seems to begin with a host, which stays in the key ${this.#converted(this.#withHost)}. If it is a URL, put https:// before it, and before each cell like it`,
       );
     }
     if (this.#collision !== undefined) {

@@ -595,6 +595,65 @@ describe.each([
   });
 });
 
+describe('a key with a character from U+0080 to U+009F', () => {
+  const fileWith = (name: string): string => `path,views\n/,7\n${name},4\n`;
+
+  test.each<[name: string, options: ReadOptions]>([
+    ['/cr\x8fme', { ...PATHS, encoding: 'windows-1252' }],
+    ['/\x80', { ...PATHS, encoding: 'iso-8859-2' }],
+    ['https://example.org/a\x9f/', { ...PATHS, encoding: 'iso-8859-15' }],
+    ['https://cr\x8fme.example/tea', { ...PATHS, encoding: 'windows-1252' }],
+    ['cr\x8fme', { ...PATHS, encoding: 'windows-1252' }],
+    ['/cr\x8fme', { encoding: 'windows-1252' }],
+  ])('such as %j is refused with the options %j, and the refusal names --encoding', (name, options) => {
+    expect(read(fileWith(name), options)).toMatch(/^3: \P{Cc}* choose another --encoding\P{Cc}*$/u);
+  });
+
+  test.each([undefined, 'utf-8', 'utf-16le', 'utf-16be', 'gb18030'])(
+    'is left out with --paths if the encoding is %s, which is a form of Unicode',
+    (encoding) => {
+      expect(read(fileWith('/cr\x8fme'), { ...PATHS, encoding })).toEqual({ 'views/index.html': 7 });
+    },
+  );
+
+  test.each(['/cr%C2%8Fme', '/a\x1bb', '/a\x7fb'])(
+    'is not assumed for %j, which is left out in any encoding',
+    (name) => {
+      expect(read(fileWith(name), { ...PATHS, encoding: 'windows-1252' })).toEqual({ 'views/index.html': 7 });
+    },
+  );
+});
+
+test.each([
+  'www.blog.example/tea',
+  'blog.example/',
+  'www.blog.example',
+  'blog.example:8443/tea',
+  'localhost:3000/tea',
+  '192.0.2.7/tea',
+  'bücher.example/tea',
+  'xn--e1afmkfd.xn--p1ai/tea',
+  'node.js/intro',
+])('with --paths, the preview says that %j may lack https://, and its key keeps the host', (name) => {
+  const { byKey, remarks, overcountWarnings } = countsOf(
+    `path,views\n(not set),4\n${name},3\n/tea,9\n`,
+    PATHS,
+  );
+  expect([...byKey.keys()]).toEqual(['views/(not set)', `views/${name.replace(/\/$/, '')}`, 'views/tea']);
+  expect(remarks).toEqual([
+    expect.stringContaining('"(not set)" is neither a path nor a URL'),
+    expect.stringMatching(`^warning: "${name}" .*put https:// before`),
+  ]);
+  expect(overcountWarnings).toEqual([]);
+});
+
+test.each(['about.html', 'blog/tea.html', 'v1.2/intro', '/node.js/intro', 'https://www.blog.example/tea'])(
+  'with --paths, the preview does not say that %j lacks https://',
+  (name) => {
+    expect(countsOf(`path,views\n${name},3\n/fog,9\n`, PATHS).remarks.join()).not.toContain('put https://');
+  },
+);
+
 describe('a path whose key is invalid', () => {
   test('is named in the warning with its line, if it is the first of several', () => {
     const { remarks } = countsOf('path,views\n/tea,5\n/a%00,"1,200"\n/b%00,34\n', PATHS);
