@@ -1,4 +1,4 @@
-/** Tests on which hosts docs/views.js counts. It runs in a stand-in for a page, so that no host has to exist. */
+/** Tests where docs/views.js counts. It runs in a stand-in for a page, so that no host has to exist. */
 import { readFileSync } from 'node:fs';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
@@ -8,13 +8,14 @@ const SERVER = 'https://count.example.org';
 const ignore = (): void => {};
 
 /** Runs the script twice on a page of `host`, as Turbo does. Returns the number of views, and the console's lines. */
-function visit(host: string, server = SERVER): { views: number; lines: string[] } {
+function visit(host: string, server = SERVER, image = { src: '' }): { views: number; lines: string[] } {
   const result = { views: 0, lines: new Array<string>() };
   const page = {
     URL,
     HTMLElement: Object,
-    Image: function Image(): void {
+    Image: function Image(): object {
       result.views++;
+      return image;
     },
     console: { warn: (line: string) => result.lines.push(line) },
     location: new URL(`http://${host}/tea`),
@@ -61,3 +62,15 @@ test.each(['//count.example.org', 'https://localhost.example.org', 'https://exam
     expect(visit('localhost:5173', server).views).toBe(0);
   },
 );
+
+test.each([
+  [SERVER, SERVER],
+  [`${SERVER}/`, SERVER],
+  [`${SERVER}/count//`, `${SERVER}/count`],
+  ['/count/', '/count'],
+  ['/', ''],
+])('views.js sends a view to the route for views if SERVER is %j', (server, base) => {
+  const image = { src: '' };
+  visit('example.org', server, image);
+  expect(image.src).toBe(`${base}/views/views%2Ftea.svg`);
+});
