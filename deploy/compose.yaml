@@ -1,10 +1,9 @@
-# Runs three servers that find each other by UDP broadcast on a private network. `make` creates a cluster key and a token
-# in deploy/secrets/, and then builds and starts the servers. If those files exist, you can instead run this in the root of
-# the project:
+# Runs three servers that find each other by UDP broadcast on a private network. Create a cluster key and a token in
+# deploy/secrets/ as docs/operations.md#compose shows, and run this in the root of the project:
 #
 #   docker compose --project-name g-counter --file deploy/compose.yaml up --build --detach
 #
-# The servers are published on 127.0.0.1, on ports 8081 to 8083. Neither command applies a changed secret: for that, see
+# The servers are published on 127.0.0.1, on ports 8081 to 8083. That command does not apply a changed secret: for that, see
 # docs/operations.md#change-or-upgrade-under-compose. To restore a backup, see docs/backups.md#restore-a-backup.
 
 x-server: &server

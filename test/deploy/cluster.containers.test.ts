@@ -4,7 +4,8 @@
  * must be counted exactly once, and nothing else may be counted.
  */
 import { spawnSync } from 'node:child_process';
-import { readFileSync, statSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { parseJson } from '../../src/common/runtime/json.ts';
 import {
@@ -17,6 +18,7 @@ import {
   untilHealthy,
 } from '../support/process/containers.ts';
 import { eventually, until } from '../support/eventually.ts';
+import { run, temporaryDirectory } from '../support/process/program.ts';
 import { freeBasePort } from '../support/process/servers.ts';
 
 const missing = obstacle();
@@ -64,9 +66,14 @@ describe.skipIf(missing !== undefined)(`three servers in Docker containers${suff
   const [a, b, c] = [containerOf(1), containerOf(2), containerOf(3)];
   const containers = [a, b, c];
 
+  const variables = () => ({
+    ...process.env,
+    ON: 'containers',
+    BASE_PORT: `${basePort}`,
+    COMPOSE_PROJECT_NAME: project,
+  });
   const make = (...args: string[]): Finished => {
-    const env = { ...process.env, ON: 'containers', BASE_PORT: `${basePort}`, COMPOSE_PROJECT_NAME: project };
-    const { status, stdout, stderr } = spawnSync('make', args, { encoding: 'utf8', env });
+    const { status, stdout, stderr } = spawnSync('make', args, { encoding: 'utf8', env: variables() });
     return { status, output: stdout + stderr };
   };
 
@@ -117,6 +124,26 @@ describe.skipIf(missing !== undefined)(`three servers in Docker containers${suff
         ),
       });
     }
+  });
+
+  test('are left alone by make in another folder, which names their folder and creates no secrets', async () => {
+    const other = temporaryDirectory();
+    for (const path of ['dist/g-counter-make.cjs', 'deploy/compose.yaml']) cpSync(path, join(other, path));
+    const state = () =>
+      Promise.all([...containers.map((each) => each.inspect('{{.Id}}')), values('default')]);
+    const before = await state();
+    for (const target of ['start', 'test-full', 'stop']) {
+      const { status, stdout } = await run(process.execPath, ['dist/g-counter-make.cjs', target], {
+        cwd: other,
+        env: variables(),
+      });
+      expect([status, stdout.replaceAll(/\s+/g, ' ')]).toEqual([
+        1,
+        expect.stringContaining(`from ${realpathSync('deploy')},`),
+      ]);
+    }
+    expect(await state()).toEqual(before);
+    expect(readdirSync(join(other, 'deploy'))).toEqual(['compose.yaml']);
   });
 
   test('pass the health check of Docker', async () => {

@@ -3,10 +3,13 @@
  *
  * It works with Docker's Compose plugin and with the older docker-compose. It creates the cluster key and the token in
  * deploy/secrets if they are missing.
+ *
+ * Compose identifies a cluster only by its project name, which is the same in every clone. So `checkOwner` keeps one
+ * clone from replacing, testing or removing the containers that another folder runs.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { chmodSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { NamedFile } from '../../../common/cli/arguments.ts';
 import { asError } from '../../../common/runtime/error.ts';
@@ -20,6 +23,8 @@ const IMAGE = 'g-counter';
 const DOCKER_MS = 15_000;
 const KEY = 'cluster-key';
 const TOKEN = 'token';
+/** The label in which Compose records the folder of the file that it has started a container from. */
+const FOLDER_LABEL = 'com.docker.compose.project.working_dir';
 
 /** Returns the command that runs Docker Compose, or the reason why this machine cannot run containers. */
 export function findCompose(): { readonly compose: readonly string[] } | { readonly obstacle: string } {
@@ -41,6 +46,16 @@ const docker = (...args: string[]) =>
   spawnSync('docker', args, { encoding: 'utf8', timeout: DOCKER_MS, stdio: ['ignore', 'pipe', 'pipe'] });
 
 const lastLineOf = (text: string): string => text.trimEnd().split('\n').at(-1) ?? '';
+
+/** Returns the real path of a folder, or undefined if the folder does not exist. */
+function realPathOf(folder: string): string | undefined {
+  try {
+    return realpathSync.native(folder);
+  } catch (error) {
+    // A folder that this user may not enter, such as the clone of root, can still exist.
+    return ['ENOENT', 'ENOTDIR'].includes(Object(error).code) ? undefined : folder;
+  }
+}
 
 interface ContainersOptions {
   /** The directory that contains deploy/. */
@@ -79,8 +94,31 @@ export class Containers implements Deployment {
   }
 
   get isStarted(): boolean {
-    const label = `label=com.docker.compose.project=${this.#options.project}`;
-    return docker('ps', '--all', '--quiet', '--filter', label).stdout !== '';
+    return this.#list('--all', '--quiet').stdout !== '';
+  }
+
+  /** Returns another existing folder from which a running container of the project was started, if there is one. */
+  otherFolder(): string | undefined {
+    const { status, stdout, stderr } = this.#list('--format', `{{.Label "${FOLDER_LABEL}"}}`);
+    if (status !== 0) throw new Failure(`Docker does not list its containers: ${lastLineOf(stderr)}`);
+    const own = realPathOf(join(this.#options.root, 'deploy'));
+    return stdout
+      .split('\n')
+      .map(realPathOf)
+      .find((folder) => folder !== undefined && folder !== own);
+  }
+
+  /** Throws a Failure if another folder runs the project. */
+  checkOwner(): void {
+    const folder = this.otherFolder();
+    if (folder === undefined) return;
+    throw new Failure(
+      `the containers of the project ${this.#options.project} were started from ${folder}, so make leaves them alone; to run without them, set ON=processes and another BASE_PORT, as in \`make ON=processes BASE_PORT=9081\``,
+    );
+  }
+
+  #list(...flags: string[]): ReturnType<typeof docker> {
+    return docker('ps', '--filter', `label=com.docker.compose.project=${this.#options.project}`, ...flags);
   }
 
   async start(): Promise<void> {
@@ -100,6 +138,7 @@ export class Containers implements Deployment {
   }
 
   async stop(): Promise<string> {
+    this.checkOwner();
     if ((await this.#compose('down', '--remove-orphans')) !== 0)
       throw new Failure('the containers cannot be stopped');
     return 'the containers are gone; their counters stay in volumes for the next start';

@@ -52,7 +52,9 @@ ${tests.join('\n')}
   stop                       stop the servers, but keep their counters
   help                       print this text
 
-A test starts the servers if necessary, and leaves them running.
+A test starts the servers if necessary, adds to their counters for good, and
+leaves them running. So do not use make for a real cluster. It refuses to start,
+test or stop the containers if they run from another folder.
 
 ${helpOf(variables, 14, 80)}
 
@@ -97,13 +99,18 @@ async function choose(settings: MakeSettings, narrator: Narrator): Promise<Deplo
   return (await isRunning(new Cluster(processes, narrator))) ? processes : containers;
 }
 
-/** Stops the servers that make has started. Unless ON is set, it stops both containers and local processes. */
+/**
+ * Stops the servers that make has started. Unless ON is set, it stops both containers and local processes. The containers
+ * of another folder are only a reason to fail if there are no processes to stop.
+ */
 async function stop(settings: MakeSettings, narrator: Narrator): Promise<string> {
   const { on } = settings;
   const candidates: Deployment[] = on === 'containers' ? [] : [processesOf(settings, narrator)];
   if (on !== 'processes') {
     const containers = containersOf(settings, narrator);
-    if (typeof containers !== 'string') candidates.push(containers);
+    const hasProcesses = candidates.some(({ isStarted }) => isStarted);
+    if (typeof containers !== 'string' && !(hasProcesses && containers.otherFolder() !== undefined))
+      candidates.push(containers);
   }
   const started = candidates.filter(({ isStarted }) => isStarted);
   const done: string[] = [];
@@ -167,15 +174,22 @@ const onDeployment =
     return run(new Cluster(deployment, narrator));
   };
 
+/** Like `onDeployment`, but for a target that changes the servers, and so refuses the containers of another folder. */
+const onOwnDeployment = (run: (cluster: Cluster) => Promise<string>): Target['run'] =>
+  onDeployment((cluster) => {
+    if (cluster.deployment instanceof Containers) cluster.deployment.checkOwner();
+    return run(cluster);
+  });
+
 /** Wraps a check in a target that chooses a deployment, and starts the servers unless all are already running. */
 const testing = (check: (cluster: Cluster) => Promise<string>): Target['run'] =>
-  onDeployment(async (cluster) => {
+  onOwnDeployment(async (cluster) => {
     if (!(await isRunning(cluster))) await begin(cluster);
     return check(cluster);
   });
 
 const targets: ReadonlyMap<string, Target> = new Map<string, Target>([
-  ['start', { summary: 'starts a cluster of three servers', run: onDeployment(start) }],
+  ['start', { summary: 'starts a cluster of three servers', run: onOwnDeployment(start) }],
   ['test-full', { summary: 'all tests, one after the other', run: testing(runAll) }],
   ...[...checks].map(([name, { summary, run }]): [string, Target] => [name, { summary, run: testing(run) }]),
   [

@@ -204,3 +204,7 @@ test('make help lists every target of the Makefile, in lines of at most 80 colum
   expect(stdout.split('\n').filter((line) => line.length > 80)).toEqual([]);
   expect(status).toBe(0);
 });
+
+test('make help says that the tests add to counters', async () => {
+  expect((await runTarget(['help'], '.', {})).stdout).toMatch(/A test .* adds to their counters/);
+});
