@@ -18,8 +18,8 @@ spec:
   ports: [{ name: http, port: 8080 }]
 ---
 # For like buttons, other requests with `once` or an idempotency key, the server's page, and backups. The pods do not
-# share their visitors and keys, so a repeat counts again unless it reaches the same pod. The client takes the pods'
-# own addresses instead: see docs/operations.md#kubernetes.
+# share their visitors and keys, so a repeat counts again unless it reaches the same pod. This Service is also the
+# client's first endpoint, followed by pods 1 and 2: see docs/operations.md#kubernetes.
 apiVersion: v1
 kind: Service
 metadata:

@@ -36,8 +36,8 @@ test('g-counter-first selects only pod 0, and the other Services select all pods
   ]);
 });
 
-test("the manual gives the client pod 0's own address first, and names both Services for other callers", () => {
+test('the manual gives the client g-counter-first and then the other pods, and names both Services for other callers', () => {
   const addresses = readFileSync('docs/operations.md', 'utf8').match(/(?<=`http:\/\/)g-counter[^`]*/g);
-  const first = `${pods[0]}.${field(statefulSet, '  serviceName')}:8080`;
-  expect(addresses).toEqual([first, 'g-counter-first', 'g-counter-any']);
+  const others = pods.slice(1).map((pod) => `${pod}.${field(statefulSet, '  serviceName')}:8080`);
+  expect(addresses).toEqual(['g-counter-first', ...others, 'g-counter-first', 'g-counter-any']);
 });

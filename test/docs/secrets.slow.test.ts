@@ -4,6 +4,9 @@ import { extname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { CHECK, commandsUnder, FUNCTIONS, installedEnv, UNALIAS } from '../support/docs/operator.ts';
 import { add, hasOpenssl, opensslSuffix, startPrivate, Terminal, TOKEN } from '../support/docs/terminal.ts';
+import { documents } from '../support/docs/documents.ts';
+import { blocksOf } from '../support/docs/markdown.ts';
+import { unserved } from '../support/process/server-process.ts';
 import { Program, run, temporaryDirectory } from '../support/process/program.ts';
 import { startServer } from '../support/process/server-process.ts';
 import { nobody } from '../support/process/servers.ts';
@@ -87,6 +90,7 @@ const creating = (page: string, heading: string): string =>
 const KUBERNETES = /^# +(printf .*) \|$/m.exec(readFileSync('deploy/kubernetes.yaml', 'utf8'))?.[1];
 
 const LIKES = creating('recipes.md', 'Count likes on a page');
+const [RESTRICTED] = commandsUnder('operations.md', 'Restricted tokens');
 const WITH_TOKENS = '--token-file token --tokens-file tokens';
 
 const SET_UPS = [
@@ -94,7 +98,7 @@ const SET_UPS = [
   ['Prometheus', `${LIKES}\n${commandsUnder('operations.md', 'Monitoring')[0]}`, WITH_TOKENS],
   [
     'the example of restricted tokens',
-    `${LIKES}\ncat > tokens <<'END'\n${commandsUnder('operations.md', 'Restricted tokens')[0]}\nEND`,
+    `${LIKES}\ncat > tokens <<END\n${RESTRICTED.replace(/<the output of (.*?)>/, '$($1)')}\nEND`,
     WITH_TOKENS,
   ],
   ['a cluster', creating('cluster.md', 'Start one'), '--token-file token --cluster-key-file cluster.key'],
@@ -111,6 +115,33 @@ const SET_UPS = [
     '--token-file token --cluster-key-file key',
   ],
 ];
+
+test('a server does not start with the example of restricted tokens until its secret token has been filled in', async () => {
+  const file = join(temporaryDirectory(), 'tokens');
+  writeFileSync(file, RESTRICTED);
+  const { status, stderr } = await unserved(['--tokens-file', file], { TOKEN });
+  expect([status, stderr]).toEqual([2, expect.stringContaining('line 6: expected TOKEN')]);
+});
+
+const MANUAL_BLOCKS = [...documents.values()].flatMap((text) =>
+  blocksOf(text.replaceAll(/^ +/gm, '')).map(({ lines }) => lines.join('\n').replaceAll('\\\n', '')),
+);
+
+test("the only fixed secret in the manual's blocks is the public token of the like button", () => {
+  const fixed = MANUAL_BLOCKS.flatMap(
+    (block) =>
+      block.match(/\b\w+(?= (?:increment|read)(?:-key)?(?::\d+)? \w+(?:\/|$))|(?<=user add \w+:)\S+/gm) ?? [],
+  );
+  expect(new Set(fixed)).toEqual(new Set(['8c3f6a0d9b']));
+});
+
+test('every block of the manual that starts a server on a data directory gives it a token', () => {
+  const starts = MANUAL_BLOCKS.flatMap(
+    (block) => block.match(/^.*g-counter-server (?:--.* )?--data-dir.*$/gm) ?? [],
+  );
+  expect(starts.length).toBeGreaterThan(5);
+  expect(starts.filter((line) => !/TOKEN=|--token-file/.test(line))).toEqual([]);
+});
 
 describe.skipIf(!hasOpenssl)(`a server logs no warning${opensslSuffix}`, () => {
   test.each(SET_UPS)('a server logs no warning with the secrets of %s', async (_, commands, flags) => {
