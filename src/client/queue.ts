@@ -25,9 +25,14 @@ export class Queue {
   }
 
   add(key: string, call: Call, once: string | undefined): void {
-    if (call.idempotencyKey !== undefined) this.addGroup([entryOf(key, [call], once)]);
-    else if (once === undefined) this.#addToSum(key, call);
-    else this.#addVisit(key, call, once);
+    switch (call.kind) {
+      case 'plain':
+        return this.#addToSum(key, call);
+      case 'once':
+        return this.#addVisit(key, call, once);
+      case 'keyed':
+        return this.addGroup([entryOf(key, [call], once)]);
+    }
   }
 
   /** Adds entries that become a batch of their own. */
@@ -86,7 +91,7 @@ export class Queue {
    * Calls with `once` never share a batch with plain calls, because the first entry of a batch decides whether its
    * visitors or an idempotency key protect it from counting twice.
    */
-  #addVisit(key: string, call: Call, once: string): void {
+  #addVisit(key: string, call: Call, once: string | undefined): void {
     if (this.#visits === undefined || this.#visits.item.length === MAX_ENTRIES)
       this.#visits = this.#groups.push([]);
     const same = this.#visits.item.find(

@@ -82,8 +82,7 @@ const run = ({ pids, increment }: Contender, atOnce: number, durationMs: number)
 async function openVersion(version: Version): Promise<readonly Contender[]> {
   const server = await startServer(serverOf(version));
   const url = `http://127.0.0.1:${server.port}`;
-  // The client of 3.0.0 only chooses a server for a call with `once` if it has several endpoints.
-  const client = new (version === 'last' ? lastClient() : CounterClient)({ endpoints: [url, url] });
+  const client = new (version === 'last' ? lastClient() : CounterClient)({ endpoints: url });
   atEnd(() => client.close());
   const pids = [server.pid];
   let visitors = 0;

@@ -1,15 +1,15 @@
 /** Tests the queue of unsent calls: what it returns, what it keeps in memory, and how its cost grows. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type Call, type Entry, MAX_ENTRIES, removeFrom } from '../../src/client/batch.ts';
+import { type Call, type Entry, MAX_ENTRIES, kindOf, removeFrom } from '../../src/client/batch.ts';
 import { Queue } from '../../src/client/queue.ts';
 import { liveBytes } from '../support/memory.ts';
 import { begin } from './fake-setup.ts';
 
 const SETTINGS = { numRuns: 300, seed: Number(process.env['FUZZ_SEED'] ?? 1) };
 
-const callOf = (amount: number, idempotencyKey?: string): Call => ({
-  kind: 'plain',
+const callOf = (amount: number, idempotencyKey?: string, once?: string): Call => ({
+  kind: kindOf(once, idempotencyKey),
   amount,
   idempotencyKey,
   isSettled: false,
@@ -69,13 +69,10 @@ test('every call that is not withdrawn leaves the queue exactly once, in a batch
       } else if (step.does === 'take') {
         if (waiting.size > 0) check(queue.take(step.most, step.limit), step.most, step.limit);
       } else {
-        const call = callOf(step.amount, step.does === 'add with a key' ? `job-${step.id}` : undefined);
+        const once = step.does === 'add with once' ? `visitor-${step.id}` : undefined;
+        const call = callOf(step.amount, step.does === 'add with a key' ? `job-${step.id}` : undefined, once);
         waiting.add(call);
-        queue.add(
-          `key-${step.id >> 1}`,
-          call,
-          step.does === 'add with once' ? `visitor-${step.id}` : undefined,
-        );
+        queue.add(`key-${step.id >> 1}`, call, once);
       }
       expect(queue.isEmpty).toBe(waiting.size === 0);
     }
