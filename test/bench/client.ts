@@ -78,21 +78,27 @@ async function openRedis(): Promise<Contender> {
 const run = ({ pids, increment }: Contender, atOnce: number, durationMs: number): Promise<Figures> =>
   closedLoop({ atOnce, durationMs, pids, request: (n) => increment(KEYS[n % KEYS.length] ?? '') });
 
-/** Starts a server of a version, and returns contenders for the client of that version, without and with `once`. */
+/**
+ * Starts servers of a version, and returns contenders for the client of that version: without `once`, with `once`, and
+ * with `once` at a server that forgets a visitor for each new one.
+ */
 async function openVersion(version: Version): Promise<readonly Contender[]> {
-  const server = await startServer(serverOf(version));
-  const url = `http://127.0.0.1:${server.port}`;
-  const client = new (version === 'last' ? lastClient() : CounterClient)({ endpoints: url });
-  atEnd(() => client.close());
-  const pids = [server.pid];
-  let visitors = 0;
+  async function open(name: string, hasOnce: boolean, ...args: string[]): Promise<Contender> {
+    const server = await startServer({ ...serverOf(version), args });
+    const endpoints = `http://127.0.0.1:${server.port}`;
+    const client = new (version === 'last' ? lastClient() : CounterClient)({ endpoints });
+    atEnd(() => client.close());
+    let visitors = 0;
+    return {
+      name: `${version}, ${name}`,
+      pids: [server.pid],
+      increment: (key) => client.increment(key, 1, hasOnce ? { once: `${visitors++}` } : {}),
+    };
+  }
   return [
-    { name: `${version}, plain`, pids, increment: (key) => client.increment(key) },
-    {
-      name: `${version}, once`,
-      pids,
-      increment: (key) => client.increment(key, 1, { once: `${visitors++}` }),
-    },
+    await open('plain', false),
+    await open('once', true, '--max-visitors', '10000000'),
+    await open('once at the limit', true, '--max-visitors', '100'),
   ];
 }
 
@@ -107,7 +113,7 @@ async function compareAt(atOnce: number, contenders: readonly Contender[]): Prom
 
 async function compareWithLastRelease(): Promise<void> {
   const versions = [await openVersion('current'), await openVersion('last')];
-  for (const kind of [0, 1]) {
+  for (const kind of [0, 1, 2]) {
     const contenders = versions.flatMap((each) => each[kind] ?? []);
     for (const atOnce of RELEASE_AT_ONCE) await compareAt(atOnce, contenders);
   }
