@@ -68,7 +68,7 @@ function duplicate(operation: Operation, twin: Operation, events: readonly Event
         `${id} is above 2^53, where a float64 rounds neighbouring integers to the same value.`,
       );
     if (!isSameNode)
-      return because('shared-ids', `The id contains nothing that distinguishes ${twin.node} from ${node}.`);
+      return because('shared-ids', `The id does not reliably distinguish ${twin.node} from ${node}.`);
     const wasRestarted = events
       .slice(twin.completed.index, operation.invoked.index)
       .some((event) => event.kind === 'step' && event.step.f === 'kill' && event.step.node === node);

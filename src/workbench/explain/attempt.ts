@@ -150,8 +150,9 @@ function settleTimeFor(first: Counterexample, reruns: readonly policy.Rerun[], n
 
 /**
  * Chooses which of two failed runs the user sees. A run in lockstep gives the same story every time, so it is preferred
- * if it shows the same thing. It does not if the nodes needed more time to settle, if they only talk to each other
- * in real time, as nodes that check the time of day do, or if only the longer run has lasted until a late reply.
+ * if it shows the same failure as the later run. The later run is chosen instead if the nodes needed more time to settle,
+ * if they only talk to each other in real time, as nodes that check the time of day do, or if only that run has lasted
+ * long enough to show a late reply.
  */
 function clearerOf(first: Counterexample, last: Counterexample): Counterexample {
   const summaryOf = (found: Counterexample): string =>

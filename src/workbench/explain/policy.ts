@@ -171,8 +171,9 @@ function problemOf({ first, latest, reruns, isShrinking }: History): RunFacts['p
   if (isTimeout(latest)) return 'timeout';
   // A node that gossips every few seconds gets Maelstrom's 10 s, but only once.
   if (maySettle(latest) && !reruns.includes('full settle')) return 'unsettled';
-  // Nodes that forward adds forever always answer slowly, so a sum that is too high only has to happen again while no
-  // other run is in progress.
+  // The check at the end excuses a wrong answer that came slowly. That would excuse every run of nodes that forward adds
+  // forever, because they are always slow. So a sum that is too high is not excused once it has recurred in the
+  // confirming run, which rules out a busy machine.
   if (latest.kind === 'violation' && latest.isPermanent && reruns.at(-1) === 'confirm') return 'other';
   // A node whose reads are both slow and wrong would never get a verdict if every slow answer were excused. So a slow
   // answer counts if it repeats the answer of the first run, and none of the node's timeouts can have fired in that

@@ -58,7 +58,7 @@ async function turnsOf(sizes: readonly number[]) {
 
 describe('results of costly requests that arrive together', () => {
   test.each([10, 100, 1000])(
-    'are resumed until they have 10,000 counters in a turn, if each has %i counters',
+    'are spread over turns of the event loop, so that each turn handles 10,000 counters, if each result has %i counters',
     async (size) => {
       const inTurn = 10_000 / size;
       const turns = await turnsOf(Array(2 * inTurn + 1).fill(size));

@@ -107,7 +107,7 @@ test("nodes that send each other no messages get the course's full number of req
   expect(counterexamples).toMatchObject([{ level: 'required', cause: { id: 'repeats-id' } }]);
 });
 
-test('an incorrect final read that was slow enough for a timeout to have fired makes the plan inconclusive', async () => {
+test('explain calls a plan inconclusive instead of failed if a node answers a final read wrongly, but so late that it may have given up waiting for the store', async () => {
   const impatient: Node =
     ({ ask, clock }) =>
     async ({ type }) => {

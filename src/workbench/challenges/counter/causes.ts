@@ -66,9 +66,9 @@ export function whyWrong(trace: Trace, read: Operation, sum: number): Finding | 
 /**
  * Whether a read returned `value` instead of `sum` because the nodes forward the adds forever.
  *
- * Nodes that resend adds from a timer can look like slow forwarders, and may count an add too often for another reason,
- * such as counting one copy from the client and one from each node. So unless the run `isEndless`, the value must be
- * larger than all those copies together.
+ * If the network had to cut off the nodes' messages (`isEndless`), any value that is too high shows that. Otherwise, the
+ * nodes may only be resending adds from a timer, and may count each add once from the client and once from every node.
+ * That mistake gives at most `nodes + 1` times the sum, so only a larger value shows that the adds are forwarded forever.
  */
 function isCountedForever(trace: Trace, value: number, sum: number): boolean {
   if (trace.isEndless) return value > sum;
