@@ -11,9 +11,9 @@
 import { byId } from './dom.ts';
 import { addAndReport, describe, type Increment } from './outcomes.ts';
 
-const form = byId('new', HTMLFormElement);
-const keyField = byId('new-key', HTMLInputElement);
-const amountField = byId('new-amount', HTMLInputElement);
+const form = byId('add-form', HTMLFormElement);
+const keyField = byId('add-key', HTMLInputElement);
+const amountField = byId('add-amount', HTMLInputElement);
 const intent = byId('intent', HTMLElement);
 
 interface Choice {

@@ -15,7 +15,7 @@ const progress = byId('token-progress', HTMLElement);
 const cancel = byId('cancel-token', HTMLElement);
 const change = byId('change-token', HTMLElement);
 const counters = byId('unlocked', HTMLElement);
-const addForm = byId('new', HTMLElement);
+const addForm = byId('add-form', HTMLElement);
 
 /** How far the page was scrolled when it became locked. Hiding the counters makes the browser forget that. */
 let scrollYBeforeLock = 0;

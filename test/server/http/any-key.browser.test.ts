@@ -100,7 +100,7 @@ test.skipIf(!hasChromium)(
       .waitFor();
     await page.evaluate(`for (const button of ${buttons}) {
     button.click();
-    document.querySelector('#new button').click();
+    document.querySelector('#add-form button').click();
   }`);
     const shown = `${buttons}.map((button) => [
     button.ariaLabel.slice('Choose '.length),

@@ -43,9 +43,9 @@ describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
   describe.each(PRESSES)('adds once after a double %s', (_, press) => {
     /** Fills in the form, and returns a function that counts the increments which the page has begun to send. */
     async function prepare(page: Page): Promise<() => Promise<number>> {
-      await page.locator('#new-key').fill('tea');
-      await page.locator('#new-amount').fill('100');
-      await page.locator('#new button').hover();
+      await page.locator('#add-key').fill('tea');
+      await page.locator('#add-amount').fill('100');
+      await page.locator('#add-form button').hover();
       return countPosts(page);
     }
 
@@ -57,7 +57,7 @@ describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
       await press(page, 2);
       expect([await posts(), (await server.read('tea')).value]).toEqual([1, 100]);
       expect(await outcomesOf(page)).toEqual(['Added 100 to “tea”.']);
-      expect(await page.locator('#new :focus').count()).toBe(1);
+      expect(await page.locator('#add-form :focus').count()).toBe(1);
     });
 
     test('if the response is slow', async () => {
@@ -100,8 +100,8 @@ describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
     const { page } = await open();
     const { release } = await holdResponses(page, INCREMENTS);
     await addToNewKey(page, key, '100');
-    await page.locator('#new-key').fill('coffee');
-    await page.locator('#new-amount').fill('7');
+    await page.locator('#add-key').fill('coffee');
+    await page.locator('#add-amount').fill('7');
     release();
     await settled(page);
     expect(await fieldsOf(page)).toEqual(['coffee', '7']);
@@ -110,7 +110,7 @@ describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
   test('does not send an invalid amount', async () => {
     const { page } = await open();
     await addToNewKey(page, 'tea', '0');
-    expect(await page.locator('#new-amount:invalid:focus').count()).toBe(1);
+    expect(await page.locator('#add-amount:invalid:focus').count()).toBe(1);
     expect(await outcomesOf(page)).toEqual([]);
   });
 
@@ -137,9 +137,9 @@ describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
     await server.increment('full', Number.MAX_SAFE_INTEGER);
     await addToNewKey(page, key);
     await settled(page);
-    await page.locator('#new-key').fill('tea');
+    await page.locator('#add-key').fill('tea');
     expect(await outcomesOf(page)).toEqual([message]);
-    await page.locator('#new-key').press('Enter');
+    await page.locator('#add-key').press('Enter');
     await settled(page);
     expect(await outcomesOf(page)).toEqual(['Added 1 to “tea”.']);
   });
@@ -157,7 +157,7 @@ describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
     expect([await fieldsOf(page), (await server.read('tea')).value]).toEqual([['', ''], 1]);
   });
 
-  test.each(['#new-key', '#prefix'])(
+  test.each(['#add-key', '#prefix'])(
     "turns off a phone's capitalization and correction in %s",
     async (id) => {
       const { page } = await open([], PHONE);
@@ -173,7 +173,7 @@ describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
     const { page } = await open([], PHONE);
     await addToNewKey(page, 'k'.repeat(200));
     await settled(page);
-    const button = await page.locator('#new button').boundingBox();
+    const button = await page.locator('#add-form button').boundingBox();
     expect(Number(button?.x) + Number(button?.width)).toBeLessThanOrEqual(320);
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(320);
   });
@@ -183,7 +183,7 @@ describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
     const { release } = await holdResponses(page, INCREMENTS);
     await addToNewKey(page, 'x', '2');
     await addToNewKey(page, 'y', '3');
-    await page.locator('#new-key').fill('z');
+    await page.locator('#add-key').fill('z');
     expect(await outcomesOf(page)).toEqual(['Adding 3 to “y”…', 'Adding 2 to “x”…']);
     release();
     await settled(page);

@@ -61,8 +61,8 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
     await page.goto(`http://127.0.0.1:${server.port}`);
     let attempts = 0;
     await page.route('**/counters/incr', (route) => fates[attempts++]?.(route, page) ?? route.continue());
-    await page.locator('#new-key').fill('tea');
-    await page.locator('#new button').click();
+    await page.locator('#add-key').fill('tea');
+    await page.locator('#add-form button').click();
     await settled(page);
     return {
       text: (await page.locator('#outcomes p, #unknown p').allTextContents()).join(''),
@@ -87,7 +87,7 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
     const page = await browser.newPage();
     onTestFinished(() => page.close());
     await page.goto(`http://127.0.0.1:${server.port}`);
-    return { server, page, field: page.locator('#new-key') };
+    return { server, page, field: page.locator('#add-key') };
   }
 
   test.each(['my likes ', '  my likes', '\tmy likes\u00A0\u3000'])(
@@ -104,8 +104,8 @@ describe.skipIf(!hasChromium)(`an increment on the server's page${chromiumSuffix
   test('is not sent if the new key has only spaces, and the browser asks for a key', async () => {
     const { page, field } = await pageWithFive('likes');
     await field.fill('   ');
-    await page.locator('#new button').click();
-    expect(await page.locator('#new-key:invalid:focus').count()).toBe(1);
+    await page.locator('#add-form button').click();
+    expect(await page.locator('#add-key:invalid:focus').count()).toBe(1);
     expect(await outcomesOf(page)).toEqual([]);
   });
 

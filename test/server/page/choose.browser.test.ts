@@ -75,7 +75,7 @@ describe.skipIf(!hasChromium)(`choosing a counter in the list${chromiumSuffix}`,
     const page = await openPage(browser, server, options);
     await expectKeys(page, keys.slice(0, 100));
     await page.getByText('no peers').waitFor();
-    return { server, page, add: page.locator('#new button') };
+    return { server, page, add: page.locator('#add-form button') };
   }
 
   describe.each(DEVICES)('with %s', (_, aim, options) => {
@@ -144,7 +144,7 @@ describe.skipIf(!hasChromium)(`choosing a counter in the list${chromiumSuffix}`,
       }
       await settled(page);
       expect((await server.read('k599')).value).toBe(2);
-      const pressField = await aim(page, page.locator('#new-key'));
+      const pressField = await aim(page, page.locator('#add-key'));
       await pressField(1);
       await page.keyboard.type('typed');
       await nextFrame(page);
@@ -157,7 +157,7 @@ describe.skipIf(!hasChromium)(`choosing a counter in the list${chromiumSuffix}`,
     async (key) => {
       const { server, page, add } = await openWith([key]);
       await page.locator('td button').click();
-      await page.locator('#new-amount').fill('5');
+      await page.locator('#add-amount').fill('5');
       expect(await page.locator('#intent').innerText()).toBe(`Add 5 to “${key}”?`);
       await add.click();
       await settled(page);
@@ -195,7 +195,7 @@ describe.skipIf(!hasChromium)(`choosing a counter in the list${chromiumSuffix}`,
       const server = await startServer();
       await server.increment('likes');
       const page = await openPage(browser, server);
-      await page.locator('#new-amount').fill('50');
+      await page.locator('#add-amount').fill('50');
       await chooseButton(page, 'likes')[press]();
       expect(await fieldsOf(page)).toEqual(['likes', '50']);
     },
@@ -204,7 +204,7 @@ describe.skipIf(!hasChromium)(`choosing a counter in the list${chromiumSuffix}`,
   test('and then editing the key makes it a typed key, which is trimmed', async () => {
     const { page } = await openWith([' likes ']);
     await page.locator('td button').click();
-    await page.locator('#new-key').fill(' like ');
+    await page.locator('#add-key').fill(' like ');
     expect(await intentOf(page)).toBe('Add 1 to “like”?');
   });
 
@@ -223,7 +223,7 @@ describe.skipIf(!hasChromium)(`choosing a counter in the list${chromiumSuffix}`,
     const { page } = await openWith([LONGEST_KEY], PHONE);
     await page.locator('td button').tap();
     expect(await intentOf(page)).toBe(`Add 1 to “${LONGEST_KEY}”?`);
-    expect([await isInView(page, '#intent'), await isInView(page, '#new button')]).toEqual([true, true]);
+    expect([await isInView(page, '#intent'), await isInView(page, '#add-form button')]).toEqual([true, true]);
     expect(
       await page.evaluate(
         'intent.scrollWidth - intent.clientWidth + intent.scrollHeight - intent.clientHeight',

@@ -52,17 +52,17 @@ describe.skipIf(!hasChromium).each<[string, BrowserContextOptions]>([
 
   test('keeps Add in its place and uncovered, through scrolling, every message and the form for the token', async () => {
     const page = await open();
-    const add = page.locator('#new button');
+    const add = page.locator('#add-form button');
     const place = await add.boundingBox();
     const expectInPlace = async (): Promise<void> => {
       await nextFrame(page);
-      expect([await add.boundingBox(), await isInView(page, '#new button')]).toEqual([place, true]);
+      expect([await add.boundingBox(), await isInView(page, '#add-form button')]).toEqual([place, true]);
     };
     await page.evaluate('scrollTo(0, 400)');
     await expectInPlace();
     await causeNotice(page);
     await expectInPlace();
-    await page.locator('#new-key').fill(LONGEST_KEY);
+    await page.locator('#add-key').fill(LONGEST_KEY);
     await expectInPlace();
     const { release } = await holdResponses(page, INCREMENTS);
     await add.click();
@@ -94,7 +94,7 @@ describe.skipIf(!hasChromium).each<[string, BrowserContextOptions]>([
       await route.fulfill({ status: 504, json: {} });
     });
     await button.press('Enter');
-    await page.locator('#new button').press('Enter');
+    await page.locator('#add-form button').press('Enter');
     await page.locator('#dismiss').waitFor();
     await nextFrame(page);
     expect(await isInView(page, 'tbody:focus')).toBe(true);
@@ -113,7 +113,8 @@ describe.skipIf(!hasChromium).each<[string, BrowserContextOptions]>([
 
   test('dims Add while the form has no key, because a click would do nothing', async () => {
     const page = await open();
-    const opacity = () => page.evaluate(`getComputedStyle(document.querySelector('#new button')).opacity`);
+    const opacity = () =>
+      page.evaluate(`getComputedStyle(document.querySelector('#add-form button')).opacity`);
     const whileEmpty = await opacity();
     await chooseButton(page, 'k100').click();
     expect([whileEmpty, await opacity()]).toEqual(['0.5', '1']);
@@ -134,13 +135,13 @@ describe.skipIf(!hasChromium).each<[string, BrowserContextOptions]>([
   test('has Dismiss one Tab after Add, and then gives the focus to the form, where Enter adds nothing', async () => {
     const page = await open();
     await causeNotice(page);
-    await page.locator('#new-key').fill('coffee');
+    await page.locator('#add-key').fill('coffee');
     const posts = await countPosts(page);
-    await page.locator('#new button').press('Tab');
+    await page.locator('#add-form button').press('Tab');
     expect(await page.locator('#dismiss:focus').count()).toBe(1);
     await page.keyboard.press('Enter');
     await page.keyboard.press('Enter');
     expect(await page.locator('#unknown').isVisible()).toBe(false);
-    expect([await page.locator('#new:focus-visible').count(), await posts()]).toEqual([1, 0]);
+    expect([await page.locator('#add-form:focus-visible').count(), await posts()]).toEqual([1, 0]);
   });
 });

@@ -76,8 +76,8 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     const page = await browser.newPage({ viewport: { width: 320, height: 600 } });
     await page.goto(`http://127.0.0.1:${server.port}`);
     await page.route('**/counters/incr', (route) => route.abort());
-    await page.locator('#new-key').fill('tea');
-    await page.locator('#new button').click();
+    await page.locator('#add-key').fill('tea');
+    await page.locator('#add-form button').click();
     await page.getByText('May or may not have added').waitFor();
     const endOfText = `(() => {
       const range = document.createRange();

@@ -37,9 +37,9 @@ export async function openPage(
 export const skipToRepair = (page: Page): Promise<void> => page.clock.fastForward(5000);
 
 export async function addToNewKey(page: Page, key: string, amount = ''): Promise<void> {
-  await page.locator('#new-key').fill(key);
-  await page.locator('#new-amount').fill(amount);
-  await page.locator('#new button').click();
+  await page.locator('#add-key').fill(key);
+  await page.locator('#add-amount').fill(amount);
+  await page.locator('#add-form button').click();
 }
 
 export const chooseButton = (page: Page, key: string): Locator =>
@@ -48,12 +48,12 @@ export const chooseButton = (page: Page, key: string): Locator =>
 /** Adds 1 to a listed counter with two clicks. */
 export async function addToListed(page: Page, key: string): Promise<void> {
   await chooseButton(page, key).click();
-  await page.locator('#new button').click();
+  await page.locator('#add-form button').click();
 }
 
 export const fieldsOf = async (page: Page): Promise<string[]> => [
-  await page.locator('#new-key').inputValue(),
-  await page.locator('#new-amount').inputValue(),
+  await page.locator('#add-key').inputValue(),
+  await page.locator('#add-amount').inputValue(),
 ];
 
 /** Waits until no increment is under way. The page shows an increment as soon as the form is submitted. */

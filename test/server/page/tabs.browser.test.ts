@@ -27,8 +27,8 @@ describe.skipIf(!hasChromium)(
         const tab = await context.newPage();
         tabs.push(tab);
         await tab.goto(`http://127.0.0.1:${server.port}`);
-        await tab.locator('#new-key').fill(`tab ${n}`);
-        await tab.locator('#new-key').press('Enter');
+        await tab.locator('#add-key').fill(`tab ${n}`);
+        await tab.locator('#add-key').press('Enter');
         await tab.locator('#outcomes', { hasText: `Added 1 to “tab ${n}”.` }).waitFor();
         await show(tab, false);
       }

@@ -134,7 +134,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     await enter(page, TOKEN);
     await expectWorking(page);
     expect([await outcomesOf(page), await valueOf('likes/tea')]).toEqual([[NOT_ADDED], 1]);
-    await page.locator('#new button').click();
+    await page.locator('#add-form button').click();
     await settled(page);
     expect([await outcomesOf(page), await valueOf('likes/tea')]).toEqual([['Added 1 to “likes/tea”.'], 2]);
   });
@@ -325,7 +325,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
       await expectWorking(page);
       const posts = await countPosts(page);
       await page.keyboard.press('Enter');
-      expect([await page.locator('#new:focus-visible').count(), await posts()]).toEqual([1, 0]);
+      expect([await page.locator('#add-form:focus-visible').count(), await posts()]).toEqual([1, 0]);
     },
   );
 
@@ -340,7 +340,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     await expectWorking(page);
     await page.getByText('no peers').waitFor();
     const places = () =>
-      Promise.all(['#counters', '#new button'].map((each) => page.locator(each).boundingBox()));
+      Promise.all(['#counters', '#add-form button'].map((each) => page.locator(each).boundingBox()));
     const before = await places();
     await addToNewKey(page, 'mine', '100');
     await page.locator('#token:focus').waitFor();
