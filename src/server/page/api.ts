@@ -40,7 +40,8 @@ interface RequestOptions {
   readonly sent?: TokenState;
   /**
    * The flags to set in the token's state if the response has status 401. A refused list sets `isLocked`, which hides
-   * the counters. A refused increment sets `isWanted`, which only opens the form for the token.
+   * the counters. A refused increment sets `isWanted`, which only opens the form for the token. If this is
+   * undefined, status 401 leaves the token's state alone.
    */
   readonly ifRefused?: Parameters<typeof reportRefused>[1];
 }
@@ -109,7 +110,8 @@ export async function checkToken(): Promise<void> {
   const sent = tokenState();
   if (sent.verdict === 'missing' || sent.verdict === 'accepted') return;
   try {
-    await request('counter/sync/default', { signal: AbortSignal.timeout(CHECK_TIMEOUT_MS), sent });
+    const signal = AbortSignal.timeout(CHECK_TIMEOUT_MS);
+    await request('counter/sync/default', { signal, sent, ifRefused: {} });
   } catch (error) {
     const code = codeOf(error);
     if (code === undefined || code === 'unauthorized') return;
@@ -151,7 +153,7 @@ async function request(
   if (response === undefined || body === undefined) throw new Error('no answer');
   if (response.ok) return body;
   const error = new ApiError(body, response.status);
-  if (error.code === 'unauthorized') reportRefused(sent, ifRefused);
+  if (error.code === 'unauthorized' && ifRefused !== undefined) reportRefused(sent, ifRefused);
   throw error;
 }
 

@@ -74,7 +74,8 @@ function tick(): void {
 }
 
 /**
- * Reacts to a change of the token's state. A token that the user has entered is checked with the server.
+ * Reacts to a change of the token's state. A token that the user has entered is checked with the server, and the
+ * peers are fetched at once, because the new token may not be allowed to see them.
  *
  * The event stream is reopened, which also reloads the list, in two cases: the token has been replaced, so it may permit
  * other counters, or the server has begun to accept the token while the stream is closed.
@@ -83,6 +84,7 @@ function followToken({ token, verdict }: TokenState, previous: TokenState): void
   const hasBecome = (wanted: TokenState['verdict']): boolean =>
     verdict === wanted && previous.verdict !== wanted;
   const isReplaced = token !== previous.token;
+  if (isReplaced) void refreshPeers();
   if (isReplaced || hasBecome('checking')) void checkToken();
   if (isReplaced || (hasBecome('accepted') && !watch.isOpen)) {
     list.interrupt();

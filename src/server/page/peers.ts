@@ -2,20 +2,28 @@
  * Shows the number of peers, and a table of known servers.
  *
  * The table is sorted by node id. A node has the same colour here as in the table of counters.
+ *
+ * Only a token that may read all counters may see peers or slots. A restricted token is still useful without them, so a
+ * refusal is not an error. It hides the whole section, including any later error, until a poll succeeds.
  */
-import { isNotSupported } from './api-error.ts';
-import { describeCluster } from './api.ts';
+import { codeOf, isNotSupported } from './api-error.ts';
+import { describeCluster, describeSlots } from './api.ts';
 import { byId, fillRows, find, setLine } from './dom.ts';
 import { compareNames, formatCount } from './format.ts';
 import { hueOf } from './hues.ts';
 import { reasonOf } from './reasons.ts';
-import type { ClusterReply, Member } from './replies.ts';
-import { refreshSlots } from './slots.ts';
+import type { ClusterReply, Member, SlotsReply } from './replies.ts';
+import { showSlots } from './slots.ts';
+import { isCurrent, tokenState } from './token.ts';
 
 /** Whether the server has turned out to run on etcd. Such a server has a slot instead of peers. */
 let hasSlots = false;
+/** Polls are numbered, because they can overlap, and an older response must not undo what a newer one has shown. */
+let lastStarted = 0;
+let lastShown = 0;
 
-const summary = byId('peer-count', HTMLElement);
+const section = byId('servers', HTMLElement);
+const summary = byId('server-count', HTMLElement);
 const table = byId('peers', HTMLTableElement);
 const list = find(table, 'tbody', HTMLTableSectionElement);
 
@@ -23,14 +31,32 @@ const list = find(table, 'tbody', HTMLTableSectionElement);
  * Loads and shows the server's peers, or the slots if it runs on etcd. Never rejects: an error is shown on the page.
  */
 export async function refreshPeers(): Promise<void> {
-  if (hasSlots) return refreshSlots();
+  const poll = ++lastStarted;
+  const sent = tokenState();
+  const outcome = await load().catch((error: unknown) => ({ error }));
+  if (poll < lastShown || !isCurrent(sent)) return;
+  lastShown = poll;
+  if ('error' in outcome) return showFailure(outcome.error);
+  if ('slots' in outcome) showSlots(outcome);
+  else showCluster(outcome);
+  section.hidden = false;
+}
+
+async function load(): Promise<ClusterReply | SlotsReply> {
+  if (hasSlots) return describeSlots();
   try {
-    showCluster(await describeCluster());
+    return await describeCluster();
   } catch (error) {
-    hasSlots = isNotSupported(error);
-    if (hasSlots) return refreshSlots();
-    setLine(summary, `Could not update the peers, because ${reasonOf(error)}.`);
+    if (!isNotSupported(error)) throw error;
+    hasSlots = true;
+    return describeSlots();
   }
+}
+
+function showFailure(error: unknown): void {
+  const code = codeOf(error);
+  if (code === 'unauthorized' || code === 'forbidden') section.hidden = true;
+  else setLine(summary, `Could not update the ${hasSlots ? 'slots' : 'peers'}, because ${reasonOf(error)}.`);
 }
 
 function showCluster({ nodeId, peerCount, members }: ClusterReply): void {

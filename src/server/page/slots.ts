@@ -4,27 +4,16 @@
  * The table is sorted by name and shows the address of each slot's holder. A slot has the same colour here as in the
  * table of counters.
  */
-import { describeSlots } from './api.ts';
 import { byId, fillRows, find, setLine } from './dom.ts';
 import { compareNames } from './format.ts';
 import { hueOf } from './hues.ts';
-import { reasonOf } from './reasons.ts';
 import type { Slot, SlotsReply } from './replies.ts';
 
-const summary = byId('slot-count', HTMLElement);
+const summary = byId('server-count', HTMLElement);
 const table = byId('slots', HTMLTableElement);
 const list = find(table, 'tbody', HTMLTableSectionElement);
 
-/** Loads and shows the slots. Never rejects: an error is shown on the page instead. */
-export async function refreshSlots(): Promise<void> {
-  try {
-    showSlots(await describeSlots());
-  } catch (error) {
-    setLine(summary, `Could not update the slots, because ${reasonOf(error)}.`);
-  }
-}
-
-function showSlots({ nodeId, slots }: SlotsReply): void {
+export function showSlots({ nodeId, slots }: SlotsReply): void {
   const held = slots.filter(({ state }) => state === 'held').length;
   setLine(summary, `${nodeId}: ${held === 1 ? '1 server' : `${held} servers`} on etcd`);
   const sorted = slots.toSorted((a, b) => compareNames(a.slot, b.slot));

@@ -17,8 +17,12 @@ const change = byId('change-token', HTMLElement);
 const counters = byId('unlocked', HTMLElement);
 const addForm = byId('add-form', HTMLElement);
 
-/** How far the page was scrolled when it became locked. Hiding the counters makes the browser forget that. */
-let scrollYBeforeLock = 0;
+/**
+ * Where in the window the counters began when the page became locked. Hiding them makes the browser forget how far the
+ * page was scrolled. `scrollY` would not bring back the same rows, because the peers above them are hidden too.
+ */
+let topBeforeLock = 0;
+const topOfCounters = (): number => counters.getBoundingClientRect().top;
 
 export function setUpTokenForm(): void {
   form.addEventListener('submit', () => {
@@ -36,7 +40,7 @@ export function setUpTokenForm(): void {
 function show({ verdict, isLocked, isWanted, previousToken }: TokenState, previous: TokenState): void {
   const hasFocus = form.contains(document.activeElement);
   const hasBecomeLocked = isLocked && !previous.isLocked;
-  if (hasBecomeLocked) scrollYBeforeLock = scrollY;
+  if (hasBecomeLocked) topBeforeLock = topOfCounters();
   form.hidden = !isLocked && !isWanted && verdict !== 'wrong';
   change.hidden = !form.hidden || verdict === 'missing';
   cancel.hidden = isLocked && previousToken === '';
@@ -46,7 +50,8 @@ function show({ verdict, isLocked, isWanted, previousToken }: TokenState, previo
   setLine(purpose, verdict === 'accepted' ? 'Enter another token.' : need);
   setLine(problem, verdict === 'wrong' ? 'The server did not accept the token.' : '');
   setLine(progress, verdict === 'checking' ? 'Checking the token…' : '');
-  if (isLocked !== previous.isLocked) scrollTo(0, isLocked ? 0 : scrollYBeforeLock);
+  if (hasBecomeLocked) scrollTo(0, 0);
+  else if (previous.isLocked && !isLocked) scrollBy(0, topOfCounters() - topBeforeLock);
 
   if (form.hidden) {
     form.reset();

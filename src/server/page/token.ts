@@ -67,7 +67,7 @@ export function cancelToken(): void {
 }
 
 /** Whether the page still has the token with which a request was sent. */
-const isCurrent = (sent: TokenState): boolean => sent.token === state.token;
+export const isCurrent = (sent: TokenState): boolean => sent.token === state.token;
 
 /** Records that a request has passed the server's check of the token. */
 export function reportAccepted(sent: TokenState): void {
@@ -86,10 +86,7 @@ export function reportListed(sent: TokenState): void {
 }
 
 /** Records that a request has got status 401. `consequence` is what follows from that for this kind of request. */
-export function reportRefused(
-  sent: TokenState,
-  consequence: { isLocked?: true; isWanted?: true } = {},
-): void {
+export function reportRefused(sent: TokenState, consequence: { isLocked?: true; isWanted?: true }): void {
   // A token becomes valid when the server reloads its tokens. A refusal from before that moment can arrive after it.
   const isAcceptedSince = state.verdict === 'accepted' && sent.verdict !== 'accepted';
   if (!isCurrent(sent) || isAcceptedSince) return;

@@ -51,6 +51,16 @@ export async function addToListed(page: Page, key: string): Promise<void> {
   await page.locator('#add-form button').click();
 }
 
+export async function enter(page: Page, token: string): Promise<void> {
+  await page.locator('#token').fill(token);
+  await page.getByRole('button', { name: 'Use token' }).click();
+}
+
+export async function replaceToken(page: Page, token: string): Promise<void> {
+  await page.getByRole('button', { name: 'Change token' }).click();
+  await enter(page, token);
+}
+
 export const fieldsOf = async (page: Page): Promise<string[]> => [
   await page.locator('#add-key').inputValue(),
   await page.locator('#add-amount').inputValue(),

@@ -11,13 +11,16 @@ import {
   addToListed,
   addToNewKey,
   countPosts,
+  enter,
   outcomesOf,
+  replaceToken,
   settled,
   expectErrors,
   expectKeys,
   holdResponses,
   INCREMENTS,
   LISTS,
+  nextFrame,
   openPage,
   skipToRepair,
 } from './open-page.ts';
@@ -32,16 +35,6 @@ const NOT_ADDED = 'Did not add 1 to “likes/tea”, because the server required
 const NOT_LISTED = 'This token may not list these keys. Filter by a prefix that it may read, if it has one,';
 
 const bearer = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
-
-async function enter(page: Page, token: string): Promise<void> {
-  await page.locator('#token').fill(token);
-  await page.getByRole('button', { name: 'Use token' }).click();
-}
-
-async function replaceToken(page: Page, token: string): Promise<void> {
-  await page.getByRole('button', { name: 'Change token' }).click();
-  await enter(page, token);
-}
 
 /** Waits until the page shows all counters, and neither asks for a token nor complains about the current one. */
 async function expectWorking(page: Page): Promise<void> {
@@ -74,7 +67,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     return { server, rotate, valueOf, page: await openPage(browser, server, options) };
   }
 
-  test('a locked page asks for the token at its top, shows health and peers, and has no error or claim about counters', async () => {
+  test('a locked page asks for the token at its top, shows its health, and has no error or claim about peers or counters', async () => {
     const { page } = await open(['--node-id', 'n1']);
     await page.locator('#token:focus').waitFor();
     await eventually(async () =>
@@ -84,11 +77,9 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
         'healthy',
         'This server requires a token. The token is kept until this tab is closed.',
         'Use token',
-        'n1: no peers',
       ]),
     );
-    const topOf = async (selector: string) => Number((await page.locator(selector).boundingBox())?.y);
-    expect(await topOf('#token')).toBeLessThan(await topOf('#cluster'));
+    expect((await page.locator('#token').boundingBox())?.y).toBeLessThan(200);
     await enter(page, TOKEN);
     await expectWorking(page);
     await page.reload();
@@ -354,10 +345,19 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     for (let n = 10; n < 60; n++) await server.increment(`z${n}`, 1, bearer(TOKEN));
     await enter(page, TOKEN);
     await page.locator('.key[title=z59]').waitFor({ state: 'attached' });
+    const peers = page.getByText('no peers');
+    await peers.waitFor();
     await page.evaluate('scrollTo(0, 800)');
     await rotate();
     await expectErrors(page, [NOT_ACCEPTED]);
+    await peers.waitFor({ state: 'hidden' });
+    // The peers are above the list, and they come back only after the page has scrolled.
+    const { release } = await holdResponses(page, '**/discovery');
     await enterWithKeyboard(page, NEXT_TOKEN);
+    await nextFrame(page);
+    release();
+    await peers.waitFor();
+    await nextFrame(page);
     expect(await page.evaluate('scrollY')).toBe(800);
   });
 
