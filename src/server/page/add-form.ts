@@ -7,9 +7,13 @@
  * The form is emptied as soon as it is submitted. So a double click or a double Enter adds once, however long the
  * response takes, and a click that has missed its row cannot lead to another increment of the previous counter. The user
  * can fill in the form again at once, so several increments can be pending.
+ *
+ * Add on the emptied form is either the second half of a double press, or an attempt to add again. The first must keep its
+ * result, and the second must not take that result for its own. The page cannot always tell which it is, so it keeps the
+ * result, and says above it that it has not added again, which is true of both.
  */
-import { byId } from './dom.ts';
-import { addAndReport, describe, type Increment } from './outcomes.ts';
+import { byId, find } from './dom.ts';
+import { addAndReport, clearResults, describe, type Increment, reportEmptyForm } from './outcomes.ts';
 
 const form = byId('add-form', HTMLFormElement);
 const keyField = byId('add-key', HTMLInputElement);
@@ -30,6 +34,11 @@ let emptiedBy: Increment | undefined;
 /** Calls `onChange` after each increment that has counted, or may have. */
 export function setUpAddForm(onChange: () => void): void {
   form.addEventListener('submit', () => void submit(onChange));
+  find(form, 'button', HTMLButtonElement).addEventListener('click', (event) => {
+    // A double click gets no remark. Otherwise, a user who always double-clicks would see it after every increment, and
+    // could not tell when it matters. `detail` is the browser's count of consecutive clicks.
+    if (event.detail === 2 && emptiedBy !== undefined) event.preventDefault();
+  });
   form.addEventListener('input', ({ target }) => {
     if (target === keyField) choice = undefined;
     emptiedBy = undefined;
@@ -49,7 +58,8 @@ export function choose(chosen: Choice): void {
 
 async function submit(onChange: () => void): Promise<void> {
   // The form has `novalidate`, so that the browser does not answer a double click by asking for a key.
-  if (emptiedBy !== undefined) return;
+  if (emptiedBy !== undefined) return reportEmptyForm();
+  clearResults();
   const increment = intended();
   keyField.value = increment.key;
   if (!form.reportValidity()) return;

@@ -1,8 +1,8 @@
 /**
  * Sends an increment, and says in a line of its own what has become of it.
  *
- * The line says that the increment is under way, and then whether it was added. That result stays until the user submits
- * the form again.
+ * The line says that the increment is under way, and then whether it was added. That result stays until the user fills in
+ * the form and submits it again.
  *
  * If the page does not learn the outcome, the increment may or may not have been counted. The user must not miss that,
  * so the line moves to a notice, which stays until the user dismisses it.
@@ -44,6 +44,21 @@ function showFirst(line: HTMLElement, list: HTMLElement): void {
   list.scrollTop = 0;
 }
 
+/** Removes all lines except those of pending increments and the notice about unknown outcomes. */
+export function clearResults(): void {
+  for (const result of outcomes.querySelectorAll('p:not(.pending)')) result.remove();
+}
+
+/** Says, above the earlier results, that Add has done nothing. */
+export function reportEmptyForm(): void {
+  // The line is a new element each time, so that a screen reader announces it again.
+  outcomes.querySelector('.ignored')?.remove();
+  const line = document.createElement('p');
+  line.className = 'ignored';
+  line.textContent = 'Did not add again, because the form was empty.';
+  showFirst(line, outcomes);
+}
+
 /** Never rejects: an error is shown on the page instead. */
 export async function addAndReport({ key, amount }: Increment): Promise<Outcome> {
   const line = document.createElement('p');
@@ -52,7 +67,6 @@ export async function addAndReport({ key, amount }: Increment): Promise<Outcome>
     line.className = style;
     line.replaceChildren(before, describe({ key, amount }), after);
   };
-  for (const result of outcomes.querySelectorAll('p:not(.pending)')) result.remove();
   say('pending', 'Adding ', '…');
   showFirst(line, outcomes);
   try {

@@ -10,23 +10,33 @@ import {
   fieldsOf,
   holdResponses,
   INCREMENTS,
+  isInView,
   openPage,
   outcomesOf,
   PHONE,
   settled,
 } from './open-page.ts';
 
+/** Presses Add. `clickCount` is 2 for the second half of a double click. */
 type Press = (page: Page, clickCount: number) => Promise<void>;
 
-const PRESSES: readonly (readonly [string, Press])[] = [
-  [
-    'click',
-    async (page, clickCount) => {
-      await page.mouse.down({ clickCount });
-      await page.mouse.up({ clickCount });
-    },
-  ],
-  ['Enter', (page) => page.keyboard.press('Enter')],
+const click: Press = async (page, clickCount) => {
+  await page.locator('#add-form button').hover();
+  await page.mouse.down({ clickCount });
+  await page.mouse.up({ clickCount });
+};
+
+const ADDED = 'Added 100 to “tea”.';
+const NOT_AGAIN = 'Did not add again, because the form was empty.';
+
+/**
+ * The ways to press Add, each with the lines that a second press may put above the result. A browser never marks a
+ * second Enter as such, and whether it marks a second tap depends on the time between the taps.
+ */
+const PRESSES: readonly (readonly [string, Press, BrowserContextOptions, string[][]])[] = [
+  ['click', click, {}, [[]]],
+  ['tap', (page) => page.locator('#add-form button').tap(), PHONE, [[], [NOT_AGAIN]]],
+  ['Enter', (page) => page.keyboard.press('Enter'), {}, [[NOT_AGAIN]]],
 ];
 
 describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
@@ -40,28 +50,27 @@ describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
     return { server, page: await openPage(browser, server, options) };
   }
 
-  describe.each(PRESSES)('adds once after a double %s', (_, press) => {
+  describe.each(PRESSES)('adds once after a double %s', (_, press, options, remarks) => {
     /** Fills in the form, and returns a function that counts the increments which the page has begun to send. */
     async function prepare(page: Page): Promise<() => Promise<number>> {
       await page.locator('#add-key').fill('tea');
       await page.locator('#add-amount').fill('100');
-      await page.locator('#add-form button').hover();
       return countPosts(page);
     }
 
     test('if the response arrives between the two', async () => {
-      const { server, page } = await open();
+      const { server, page } = await open([], options);
       const posts = await prepare(page);
       await press(page, 1);
       await settled(page);
       await press(page, 2);
       expect([await posts(), (await server.read('tea')).value]).toEqual([1, 100]);
-      expect(await outcomesOf(page)).toEqual(['Added 100 to “tea”.']);
+      expect(remarks.map((lines) => lines.concat(ADDED))).toContainEqual(await outcomesOf(page));
       expect(await page.locator('#add-form :focus').count()).toBe(1);
     });
 
     test('if the response is slow', async () => {
-      const { server, page } = await open();
+      const { server, page } = await open([], options);
       const posts = await prepare(page);
       const { release } = await holdResponses(page, INCREMENTS);
       await press(page, 1);
@@ -69,10 +78,11 @@ describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
       release();
       await settled(page);
       expect([await posts(), (await server.read('tea')).value]).toEqual([1, 100]);
+      expect(remarks.map((lines) => lines.concat(ADDED))).toContainEqual(await outcomesOf(page));
     });
 
-    test("if a gateway's error hides that the first has counted", async () => {
-      const { server, page } = await open();
+    test("if a gateway's error hides that the first has counted, and keeps the notice about that", async () => {
+      const { server, page } = await open([], options);
       const posts = await prepare(page);
       await page.route(INCREMENTS, (route) =>
         route.fetch().then(() => route.fulfill({ status: 502, json: {} })),
@@ -81,7 +91,57 @@ describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
       await settled(page);
       await press(page, 2);
       expect([await posts(), (await server.read('tea')).value]).toEqual([1, 100]);
+      await expectErrors(page, [
+        'May or may not have added 100 to “tea”. Look at the counter before you add again.',
+      ]);
     });
+  });
+
+  describe('says above the earlier result that Add on the emptied form has not added again', () => {
+    test.each(PRESSES)(
+      'after a lost click on Choose and one %s, without moving Add',
+      async (_, press, options) => {
+        const { server, page } = await open([], options);
+        const add = page.locator('#add-form button');
+        await addToNewKey(page, 'tea', '100');
+        await settled(page);
+        const place = await add.boundingBox();
+        await page.locator('td.rate').click();
+        await add.focus();
+        await press(page, 1);
+        expect(await outcomesOf(page)).toEqual([NOT_AGAIN, ADDED]);
+        expect([await isInView(page, '#outcomes p'), await add.boundingBox()]).toEqual([true, place]);
+        expect((await server.read('tea')).value).toBe(100);
+      },
+    );
+
+    test.each([
+      ['a second double click', [1, 2, 1, 2]],
+      ['the third of several quick clicks', [1, 2, 3]],
+      ['any number of single clicks', [1, 1, 1, 1]],
+    ])('once after %s, until the next increment', async (_, clickCounts) => {
+      const { page } = await open();
+      await page.locator('#add-key').fill('tea');
+      await page.locator('#add-amount').fill('100');
+      for (const clickCount of clickCounts) await click(page, clickCount);
+      await settled(page);
+      expect(await outcomesOf(page)).toEqual([NOT_AGAIN, ADDED]);
+      await addToNewKey(page, 'tea');
+      await settled(page);
+      expect(await outcomesOf(page)).toEqual(['Added 1 to “tea”.']);
+    });
+  });
+
+  test.each([
+    ['only an amount', '', '5'],
+    ['a key of spaces', ' ', ''],
+    ['an invalid amount', 'tea', '0'],
+  ])('removes the earlier result if the user submits %s', async (_, key, amount) => {
+    const { page } = await open();
+    await addToNewKey(page, 'tea');
+    await settled(page);
+    await addToNewKey(page, key, amount);
+    expect([await outcomesOf(page), await page.locator('input:invalid:focus').count()]).toEqual([[], 1]);
   });
 
   test('adds again if the user types the same key again', async () => {
