@@ -91,8 +91,20 @@ export class CounterList {
   }
 
   showMore(): void {
-    this.#wanted += PAGE_SIZE;
+    // The button is hidden only in the frame after a change, so a click can arrive when there is no more to show.
+    if (!this.#canShowMore) return;
+    this.#wanted = this.#length + PAGE_SIZE;
     void this.load();
+  }
+
+  /** The number of rows that the list has or is about to get. New counters can make it greater than `#wanted`. */
+  get #length(): number {
+    return Math.max(this.#wanted, this.#rows.size);
+  }
+
+  /** Whether the server can list more counters than the list has. */
+  get #canShowMore(): boolean {
+    return Boolean(this.#end) && (this.#order === 'key' || this.#length < MAX_LARGEST);
   }
 
   /** Loads the list from the server. Never rejects: an error is shown on the page instead. */
@@ -255,7 +267,7 @@ export class CounterList {
     const none = isKnownEmpty && isFiltered ? 'No key begins with this prefix.' : '';
     if (isLoading) extent.textContent = 'Loading…';
     else extent.textContent = size > 0 ? `${size} shown` : none;
-    more.hidden = !this.#end || (this.#order === 'value' && this.#wanted >= MAX_LARGEST);
+    more.hidden = !this.#canShowMore;
     restriction.hidden = !this.isForbidden;
     // The form for the token says all there is to say about a missing or wrong token.
     const isError = hasFailed && !this.isForbidden && codeOf(this.#failure) !== 'unauthorized';

@@ -4,7 +4,16 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/chromium.ts';
 import { eventually } from '../../support/eventually.ts';
 import { startServer } from '../../support/process/server-process.ts';
-import { expectErrors, expectKeys, holdResponses, LISTS, openPage, skipToRepair } from './open-page.ts';
+import {
+  addOneToEach,
+  expectErrors,
+  expectKeys,
+  holdResponses,
+  LISTS,
+  numbered,
+  openPage,
+  skipToRepair,
+} from './open-page.ts';
 
 describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
   let browser: Browser;
@@ -38,6 +47,72 @@ describe.skipIf(!hasChromium)(`the list of counters${chromiumSuffix}`, () => {
     await page.locator('#order').selectOption('key');
     await expectFirst(page, 'a\u2028b', 'k100', 'k101');
     await page.close();
+  });
+
+  describe('with "Show more"', () => {
+    /** Opens a list that shows 100 counters. All values are 1, so new keys that begin with `a` come first in both orders. */
+    async function openSortedBy(order: string, count: number) {
+      const server = await startServer();
+      await addOneToEach(server, numbered('k', count));
+      const page = await openPage(browser, server);
+      await page.getByText('100 shown').waitFor();
+      await page.locator('#order').selectOption(order);
+      await page.getByText('100 shown').waitFor();
+      await page.locator('#state', { hasText: 'live' }).waitFor();
+      return { server, page };
+    }
+
+    /** Waits until the number of rows differs from `before`, and returns it. */
+    async function nextCount(page: Page, before: number): Promise<number> {
+      await page.getByText(`${before} shown`).waitFor({ state: 'hidden' });
+      return page.locator('.key').count();
+    }
+
+    describe.each(['key', 'value'])('shows more rows in the order by %s', (order) => {
+      test('after new counters have made the list longer', async () => {
+        const { server, page } = await openSortedBy(order, 300);
+        await addOneToEach(server, numbered('a', 150));
+        await page.getByText('250 shown').waitFor();
+        await page.locator('#more').click();
+        expect(await nextCount(page, 250)).toBeGreaterThanOrEqual(350);
+      });
+
+      test.each(['before', 'after'])('if further counters arrive %s the server answers', async (moment) => {
+        const { server, page } = await openSortedBy(order, 300);
+        await addOneToEach(server, numbered('a', 150));
+        await page.getByText('250 shown').waitFor();
+        let arrival: Promise<unknown> | undefined;
+        const arrive = () => (arrival ??= addOneToEach(server, numbered('b', 150)));
+        await page.route(LISTS, async (route) => {
+          if (moment === 'before') await arrive();
+          const response = await route.fetch();
+          await arrive();
+          await route.fulfill({ response });
+        });
+        await page.locator('#more').click();
+        expect(await nextCount(page, 250)).toBeGreaterThanOrEqual(350);
+      });
+    });
+
+    test('offers no more rows once it has as many as the server can sort by value', async () => {
+      const { server, page } = await openSortedBy('value', 900);
+      for (let shown = 200; shown <= 700; shown += 100) {
+        await page.locator('#more').click();
+        await page.getByText(`${shown} shown`).waitFor();
+      }
+      await addOneToEach(server, numbered('a', 350));
+      await page.getByText('1050 shown').waitFor();
+      expect(await page.locator('#more').isVisible()).toBe(false);
+      // The button is hidden in the frame after the rows have arrived, so a click can still reach it.
+      const requests = await page.evaluate(`{
+        let requests = 0;
+        const send = fetch;
+        globalThis.fetch = (...args) => (requests++, send(...args));
+        document.querySelector('#more').click();
+        requests;
+      }`);
+      expect(requests).toBe(0);
+    });
   });
 
   test('claims nothing about a prefix while the list fails, and drops its error when the list works again', async () => {
