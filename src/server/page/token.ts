@@ -3,8 +3,8 @@
  *
  * The state changes when the user enters a token, and when api.ts reports how the server has answered a request. A
  * response can arrive after the user has entered another token, so each report includes the state in which the request
- * was sent, and an outdated report is ignored. The token is stored until the tab is closed. This module does not use the
- * DOM.
+ * was sent, and an outdated report is ignored. The token is stored until the tab is closed. If the browser blocks the
+ * storage, the token lasts until a reload. This module does not use the DOM.
  */
 
 export interface TokenState {
@@ -32,7 +32,7 @@ const WRONG_TOKEN = 'not a valid token';
 
 const listeners: Listener[] = [];
 let state: TokenState = {
-  ...unchecked(sessionStorage.getItem('token') ?? ''),
+  ...unchecked(storedToken()),
   isLocked: false,
   isWanted: false,
   previousToken: '',
@@ -49,7 +49,7 @@ export const authorization = ({ token }: TokenState): Record<string, string> =>
   token === '' ? {} : { Authorization: `Bearer ${SENDABLE.test(token) ? token : WRONG_TOKEN}` };
 
 export function enterToken(token: string): void {
-  sessionStorage.setItem('token', token);
+  storeToken(token);
   const previousToken = state.verdict === 'accepted' ? state.token : state.previousToken;
   update({ ...unchecked(token), isWanted: true, previousToken });
 }
@@ -62,7 +62,7 @@ export function askForToken(): void {
 export function cancelToken(): void {
   const { verdict, previousToken } = state;
   if (verdict !== 'wrong' && previousToken === '') return update({ isWanted: false });
-  sessionStorage.setItem('token', previousToken);
+  storeToken(previousToken);
   update({ ...unchecked(previousToken), isWanted: false, previousToken: '' });
 }
 
@@ -91,6 +91,25 @@ export function reportRefused(sent: TokenState, consequence: { isLocked?: true; 
   const isAcceptedSince = state.verdict === 'accepted' && sent.verdict !== 'accepted';
   if (!isCurrent(sent) || isAcceptedSince) return;
   update({ verdict: sent.token === '' ? 'missing' : 'wrong', ...consequence });
+}
+
+/** Returns `''` if no token is stored, or if the browser blocks the storage. */
+function storedToken(): string {
+  try {
+    return sessionStorage.getItem('token') ?? '';
+  } catch {
+    return '';
+  }
+}
+
+function storeToken(token: string): void {
+  try {
+    // The earlier token is removed first, so that a reload does not bring it back if the storage is full.
+    sessionStorage.removeItem('token');
+    sessionStorage.setItem('token', token);
+  } catch {
+    // The page only reads the storage when it loads, so the token still works until then.
+  }
 }
 
 function unchecked(token: string): Pick<TokenState, 'token' | 'verdict'> {

@@ -33,6 +33,7 @@ const KEYS = ['likes/tea', 'orders/tea'];
 const NOT_ACCEPTED = 'The server did not accept the token.';
 const NOT_ADDED = 'Did not add 1 to “likes/tea”, because the server required a valid token.';
 const NOT_LISTED = 'This token may not list these keys. Filter by a prefix that it may read, if it has one,';
+const FULL_STORAGE = `Storage.prototype.setItem = () => { throw new Error('full'); }`;
 
 const bearer = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
 
@@ -290,6 +291,42 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     await page.getByRole('button', { name: 'Cancel' }).click();
     await expectWorking(page);
     expect(await page.evaluate(`sessionStorage.getItem('token')`)).toBe('');
+  });
+
+  test.each([
+    [
+      'access to it throws',
+      `Object.defineProperty(globalThis, 'sessionStorage', { get() { throw new Error('blocked'); } })`,
+    ],
+    ['it is null', `Object.defineProperty(globalThis, 'sessionStorage', { value: null })`],
+    ['writing to it throws', FULL_STORAGE],
+  ])('works until a reload if the storage is blocked so that %s', async (_, block) => {
+    const { page, valueOf } = await open();
+    await page.addInitScript(block);
+    await page.reload();
+    await enter(page, TOKEN);
+    await expectWorking(page);
+    await replaceToken(page, 'a-typo');
+    await expectErrors(page, [NOT_ACCEPTED]);
+    await page.getByRole('button', { name: 'Cancel' }).click();
+    await expectWorking(page);
+    await addToListed(page, 'likes/tea');
+    await settled(page);
+    expect(await valueOf('likes/tea')).toBe(2);
+    await page.reload();
+    await page.getByText('This server requires a token.').waitFor();
+    await expectErrors(page, []);
+  });
+
+  test('that the user has replaced does not come back after a reload if the storage has become full', async () => {
+    const { page } = await open();
+    await enter(page, TOKEN);
+    await expectWorking(page);
+    await page.evaluate(`void (${FULL_STORAGE})`);
+    await replaceToken(page, RESTRICTED);
+    await page.getByText(NOT_LISTED).waitFor();
+    await page.reload();
+    await page.getByText('This server requires a token.').waitFor();
   });
 
   test('is not called wrong by a server that needs none', async () => {
