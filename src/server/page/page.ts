@@ -3,7 +3,7 @@
  *
  * This module connects the parts of the page and runs two timers. Every second, it samples the counters for their trend
  * lines and fetches the peers. Every five seconds, it checks the server's health, and if necessary reconnects and
- * checks the token again.
+ * checks the token and its permissions again.
  */
 import { setUpAddForm } from './add-form.ts';
 import { checkToken } from './api.ts';
@@ -11,7 +11,7 @@ import { setUpDock } from './dock.ts';
 import { byId } from './dom.ts';
 import { refreshHealth, showState } from './health.ts';
 import { CounterList } from './list.ts';
-import { refreshPeers } from './peers.ts';
+import { arePeersRefused, refreshPeers } from './peers.ts';
 import { setUpTokenForm } from './token-form.ts';
 import { onTokenState, type TokenState, tokenState } from './token.ts';
 import { urlOf } from './urls.ts';
@@ -69,7 +69,7 @@ function tick(): void {
   const seconds = Math.round((performance.now() - sampledMs) / 1000);
   if (document.hidden || seconds === 0) return;
   sampledMs += seconds * 1000;
-  void refreshPeers();
+  if (!arePeersRefused()) void refreshPeers();
   list.tick(seconds);
 }
 
@@ -98,6 +98,8 @@ function repair(): void {
   // A wrong token becomes valid if the operator adds it to the server afterwards.
   void checkToken();
   void updateHealth();
+  // A refused request is repeated less often, because each refusal ends up in the log of a proxy.
+  if (arePeersRefused()) void refreshPeers();
   if (watch.isClosed) watch.open(list.prefix);
   else if (list.needsRetry) void list.load();
 }

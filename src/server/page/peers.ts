@@ -27,6 +27,8 @@ const summary = byId('server-count', HTMLElement);
 const table = byId('peers', HTMLTableElement);
 const list = find(table, 'tbody', HTMLTableSectionElement);
 
+export const arePeersRefused = (): boolean => section.hidden === true;
+
 /**
  * Loads and shows the server's peers, or the slots if it runs on etcd. Never rejects: an error is shown on the page.
  */

@@ -9,7 +9,7 @@ import { chromiumSuffix, hasChromium, launchChromium } from '../../support/http/
 import { temporaryDirectory } from '../../support/process/program.ts';
 import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { addressOf } from '../../support/process/servers.ts';
-import { enter, expectErrors, holdResponses, openPage, replaceToken } from './open-page.ts';
+import { enter, expectErrors, holdResponses, openPage, replaceToken, skipToRepair } from './open-page.ts';
 
 const TOKEN = 'the-main-token-of-this-test';
 const LIKES_ONLY = 'may-only-read-likes';
@@ -57,7 +57,7 @@ const expectHidden = (page: Page): Promise<void> =>
     expect(await page.getByRole('region', { name: /^(?!Counters)/ }).count()).toBe(0);
   });
 
-/** Stops the page's clock, so that the page only polls when the test lets a second pass, and no poll times out. */
+/** Stops the page's clock, so that the page only polls when the test lets time pass, and no poll times out. */
 const pause = async (page: Page): Promise<void> =>
   page.clock.pauseAt((await page.evaluate<number>('Date.now()')) + 600_000);
 
@@ -65,12 +65,16 @@ const pause = async (page: Page): Promise<void> =>
 const roundTrip = (page: Page): Promise<unknown> =>
   page.evaluate(`fetch('health').then((response) => response.text())`);
 
+/** Advances a paused page to its next poll, which comes later while the peers or slots are hidden. */
+const skipToPoll = async (page: Page): Promise<void> =>
+  (await page.locator('#servers').isHidden()) ? skipToRepair(page) : page.clock.runFor(1000);
+
 /** Lets a paused page poll, and waits until it has handled a response with the given status. */
 async function poll(page: Page, status: number): Promise<void> {
   const answered = page.waitForResponse(
     (response) => /\/(?:discovery|slots)$/.test(response.url()) && response.status() === status,
   );
-  await page.clock.runFor(1000);
+  await skipToPoll(page);
   await (await answered).finished();
   await roundTrip(page);
 }
@@ -116,7 +120,7 @@ describe.skipIf(!hasChromium)(`the server's page${chromiumSuffix}`, () => {
       async function holdOnePoll(page: Page): Promise<() => Promise<void>> {
         const { answered, release } = await holdResponses(page, polls);
         const sent = page.waitForRequest(polls);
-        await page.clock.runFor(1000);
+        await skipToPoll(page);
         const [request] = await Promise.all([sent, answered]);
         await page.route(polls, (route) => route.continue());
         return async () => {
@@ -146,6 +150,18 @@ describe.skipIf(!hasChromium)(`the server's page${chromiumSuffix}`, () => {
         await page.clock.resume();
         await replaceToken(page, READER);
         await expectShown(page);
+      });
+
+      test('repeats a refused poll every five seconds instead of every second', async () => {
+        const { page } = await openPausedWith(TOKEN);
+        await replaceToken(page, LIKES_ONLY);
+        await expectHidden(page);
+        await roundTrip(page);
+        let count = 0;
+        page.on('request', (request) => void (/\/(?:discovery|slots)$/.test(request.url()) && count++));
+        await page.clock.runFor(10_000);
+        await roundTrip(page);
+        await eventually(async () => expect(count).toBe(2));
       });
 
       test('keeps them hidden if a response for the earlier token arrives late', async () => {

@@ -76,7 +76,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
         'g-counter-server',
         'n1',
         'healthy',
-        'This server requires a token. The token is kept until this tab is closed.',
+        'This server requires a token. The token is kept at most until this tab is closed.',
         'Use token',
       ]),
     );
