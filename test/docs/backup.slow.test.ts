@@ -54,7 +54,7 @@ describe.each([
   ['On the new machine', 'data', 'tar -C "$old" -czf saved.tgz .'],
 ])('the commands for a shell in "%s"', (heading, directory, save) => {
   const [commands] = commandsUnder('backups.md', heading);
-  const READY = `Start the server with --data-dir ${directory}\n`;
+  const READY = `Start the server with its token and --data-dir ${directory}\n`;
 
   test('end without starting a server, and name a directory that has the counts', async () => {
     const [terminal, server] = [new Terminal(), await startPrivate()];

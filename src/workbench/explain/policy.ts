@@ -171,7 +171,7 @@ function problemOf({ first, latest, reruns, isShrinking }: History): RunFacts['p
   if (isTimeout(latest)) return 'timeout';
   // A node that gossips every few seconds gets Maelstrom's 10 s, but only once.
   if (maySettle(latest) && !reruns.includes('full settle')) return 'unsettled';
-  // The check at the end excuses a wrong answer that came slowly. That would excuse every run of nodes that forward adds
+  // `wasSlow` below excuses a wrong answer that came slowly. That would excuse every run of nodes that forward adds
   // forever, because they are always slow. So a sum that is too high is not excused once it has recurred in the
   // confirming run, which rules out a busy machine.
   if (latest.kind === 'violation' && latest.isPermanent && reruns.at(-1) === 'confirm') return 'other';

@@ -146,7 +146,7 @@ test('a comparison fails if another process takes over the address of the peer',
 });
 
 describe('what a server knows about the counts of a peer', () => {
-  test('a server assumes that a peer may lack some of its counts from the moment of a change until it has acknowledged the update', async () => {
+  test('a server assumes that a peer may lack some of its counts from the moment of a change until the peer has acknowledged the update', async () => {
     const { replica, peer, replication, network, pass, join } = setUp();
     replica.add('likes');
     await join();
@@ -160,7 +160,7 @@ describe('what a server knows about the counts of a peer', () => {
     expect(replication.mayLack(peer)).toBe(false);
   });
 
-  test('a server assumes that a peer may lack some of its counts if it has acknowledged an update, but not a change from while that update was in flight', async () => {
+  test('a server assumes that a peer may lack some of its counts if the peer has acknowledged an update, but not a change from while that update was in flight', async () => {
     const { replica, peer, replication, network, pass, join } = setUp();
     await join();
     network.intercept = () => {
@@ -182,7 +182,7 @@ describe('what a server knows about the counts of a peer', () => {
   });
 
   test.each([false, true])(
-    'a server assumes that a peer may lack some of its counts if totals of a third server have arrived since it stopped being a peer (after a later exchange: %s)',
+    'a server assumes that a peer may lack some of its counts if totals of a third server have arrived since the peer stopped being a peer (after a later exchange: %s)',
     async (isExchanged) => {
       const { clock, replica, peer, replication, join } = setUp();
       replica.add('likes');
@@ -195,7 +195,7 @@ describe('what a server knows about the counts of a peer', () => {
     },
   );
 
-  test('a server assumes that a peer may lack some of its counts if it refuses a counter in a comparison, even if it does not report that', async () => {
+  test('a server assumes that a peer may lack some of its counts if the peer refuses a counter in a comparison, even if it does not report that', async () => {
     const { replica, other, peer, replication, join } = setUp();
     replica.add('likes');
     other.replica.maxCounters = 0;
@@ -203,7 +203,7 @@ describe('what a server knows about the counts of a peer', () => {
     expect(replication.mayLack(peer)).toBe(true);
   });
 
-  test('a server assumes that a peer may lack some of its counts until a comparison has succeeded, even if it acknowledges every update', async () => {
+  test('a server assumes that a peer may lack some of its counts until a comparison has succeeded, even if the peer acknowledges every update', async () => {
     const { replica, peer, replication, pass } = setUp();
     replica.add('likes');
     replication.join(peer, false);
@@ -212,7 +212,7 @@ describe('what a server knows about the counts of a peer', () => {
     expect(replication.mayLack(peer)).toBe(true);
   });
 
-  test('a server assumes that a peer may lack some of its counts if it has fallen so far behind that the updates skip changes, and the comparison in their place fails', async () => {
+  test('a server assumes that a peer may lack some of its counts if the peer has fallen so far behind that the updates skip changes, and the comparison in their place fails', async () => {
     const { replica, other, peer, replication, network, pass, join } = setUp();
     await join();
     network.intercept = ({ type }) => (type === 'compare' ? REFUSED : undefined);
@@ -224,7 +224,7 @@ describe('what a server knows about the counts of a peer', () => {
     expect([other.replica.value('skipped'), replication.mayLack(peer)]).toEqual([0, true]);
   });
 
-  test('a server assumes that a peer may lack some of its counts if it reports a dropped update after it has moved to a second address', async () => {
+  test('a server assumes that a peer may lack some of its counts if the peer reports a dropped update after it has moved to a second address', async () => {
     const { clock, replica, peer, replication, pass, join } = setUp();
     replica.add('likes');
     await join();
@@ -237,7 +237,7 @@ describe('what a server knows about the counts of a peer', () => {
     expect(replication.mayLack(moved)).toBe(true);
   });
 
-  test('a server assumes that a peer may lack some of its counts if it reports a dropped update during a comparison that began earlier', async () => {
+  test('a server assumes that a peer may lack some of its counts if the peer reports a dropped update during a comparison that began earlier', async () => {
     const { clock, replica, peer, replication, network, join } = setUp();
     replica.add('likes');
     await join();

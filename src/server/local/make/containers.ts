@@ -113,7 +113,7 @@ export class Containers implements Deployment {
     const folder = this.otherFolder();
     if (folder === undefined) return;
     throw new Failure(
-      `the containers of the project ${this.#options.project} were started from ${folder}, so make leaves them alone; to run without them, set ON=processes and another BASE_PORT, as in \`make ON=processes BASE_PORT=9081\``,
+      `the containers of the project ${this.#options.project} were started from ${folder}, so make leaves them alone; to run without them, give every target ON=processes and another BASE_PORT, as in \`make ON=processes BASE_PORT=9081\``,
     );
   }
 

@@ -66,7 +66,7 @@ export function whyWrong(trace: Trace, read: Operation, sum: number): Finding | 
 /**
  * Whether a read returned `value` instead of `sum` because the nodes forward the adds forever.
  *
- * If the network had to cut off the nodes' messages (`isEndless`), any value that is too high shows that. Otherwise, the
+ * If the network had to cut off the nodes' messages (`isEndless`), any excess proves endless forwarding. Otherwise, the
  * nodes may only be resending adds from a timer, and may count each add once from the client and once from every node.
  * That mistake gives at most `nodes + 1` times the sum, so only a larger value shows that the adds are forwarded forever.
  */

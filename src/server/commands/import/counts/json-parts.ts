@@ -144,8 +144,8 @@ function skipsElements([path, { members }]: Part, column: string, columns: reado
   // If the key and the count are different elements, the list holds the cells of one row.
   if (columns.some((other) => (elementOf(other, path) ?? index) !== index)) return false;
   const read = members[index];
-  // Only a skipped element of the same JSON type could be another key or count. In [1735689600, "5"], the number is a
-  // timestamp, so reading only the string loses nothing.
+  // We assume that a skipped element is another key or count only if it has the same JSON type. In [1735689600, "5"], for
+  // example, the number is a timestamp, so reading only the string loses nothing.
   return (
     read !== undefined && members.some((each) => each !== read && kindOf(each.json) === kindOf(read.json))
   );
