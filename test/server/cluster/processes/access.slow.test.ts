@@ -7,8 +7,8 @@ import { Keyring } from '../../../../src/server/cluster/hmac.ts';
 import { errorOf } from '../../../support/http/api-error.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { temporaryDirectory } from '../../../support/process/program.ts';
-import { startServer } from '../../../support/process/server-process.ts';
-import { addressOf, deaf, nobody, together } from '../../../support/process/servers.ts';
+import { jsonOf, startServer } from '../../../support/process/server-process.ts';
+import { addressOf, deaf, nobody } from '../../../support/process/servers.ts';
 
 const TOKEN = 'a-token-of-some-length';
 
@@ -39,7 +39,10 @@ test.each(['--cluster-key-file', '--token-file'])(
     const headers = { authorization: `Bearer ${flag === '--token-file' ? KEY : TOKEN}` };
     const a = await deaf('a', ...args);
     const b = await deaf('b', ...args, '--peers', addressOf(a));
-    await together([a, b]);
+    await eventually(async () => {
+      const peers = await Promise.all([a, b].map((each) => each.get('/peers', headers).then(jsonOf)));
+      expect(peers).toEqual([[addressOf(b)], [addressOf(a)]]);
+    });
 
     writeFileSync(file, `#${KEY}\n`);
     a.signal('SIGHUP');
