@@ -4,7 +4,7 @@
  */
 import { describe, expect, test, vi } from 'vitest';
 import { IdempotencyRecords } from '../../src/server/store/idempotency.ts';
-import { type FakeServer, FakeStore, type Fate } from './fake-server.ts';
+import { type FakeServer, type FakeSettings, FakeStore, type Fate } from './fake-server.ts';
 import { begin } from './fake-setup.ts';
 
 test('the client sends increments without delay if no request is in flight, and batches the calls of concurrent callers', async () => {
@@ -501,6 +501,48 @@ test('the client splits a batch that is rejected for an overflow, so that only t
   server.fates.push(overflow, 'whole', overflow, overflow);
   expect(await clock.run(Promise.all(keys.map((key) => add(key))))).toEqual([1, 1, 'overflow', 1]);
   expect(keys.map((key) => server.value(key))).toEqual([1, 1, 0, 1]);
+});
+
+test.each(['too_many_counters', 'too_many_visitors'])(
+  'the client rejects a call with %s at once after a lost response, because that refusal proves that nothing has counted',
+  async (code) => {
+    const { clock, server, add } = begin();
+    server.fates.push('no request', { status: 409, code });
+    expect(await clock.run(add('a', 1, { once: 'ann' }))).toBe(code);
+    expect(server.asked).toHaveLength(2);
+  },
+);
+
+describe('while a single call is retried at a server that has died, and another server that was down earlier is back,', () => {
+  async function retryAtDeadServer(settings: FakeSettings) {
+    const setup = begin({ servers: [settings, settings] });
+    const { clock, server, other, add } = setup;
+    server.outage = 'no connection';
+    await clock.run(add('a'));
+    server.outage = undefined;
+    other.fates.push('no answer');
+    clock.after(2, () => (other.outage = 'no connection'));
+    const checks = server.checks;
+    const [result, durationMs] = await setup.timed(add('a'));
+    return { ...setup, result, durationMs, checks: server.checks - checks };
+  }
+
+  test('the client on etcd moves the call to that server within a second, and then stops its health checks', async () => {
+    const { result, durationMs, server, other, pass } = await retryAtDeadServer({
+      scope: 'store',
+      store: new FakeStore(),
+    });
+    expect([result, server.value('a')]).toEqual([2, 2]);
+    expect(durationMs).toBeLessThan(1000);
+    const checks = server.checks + other.checks;
+    await pass(60_000);
+    expect(server.checks + other.checks).toBe(checks);
+  });
+
+  test('the client of a cluster leaves that server alone, because it would count the call again', async () => {
+    const { result, checks, server } = await retryAtDeadServer({});
+    expect([result, checks, server.asked]).toEqual(['unknown', 0, []]);
+  });
 });
 
 test('the client splits a batch that is rejected with 403, so that only the increment of the forbidden counter fails', async () => {
