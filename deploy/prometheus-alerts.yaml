@@ -79,7 +79,8 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is using more than 90% of its file descriptors.'
       - alert: GCounterLimit
-        expr: g_counter_limit_used_ratio > 0.9
+        # The alert comes earlier for visitors, because tokens that limit the amount are already refused at 90%.
+        expr: g_counter_limit_used_ratio > 0.9 or g_counter_limit_used_ratio{flag="--max-visitors"} >= 0.8
         for: 5m
         labels: { severity: warning }
         annotations:

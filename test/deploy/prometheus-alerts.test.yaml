@@ -17,8 +17,8 @@ tests:
       - { series: 'g_counter_http_requests_total{instance="a",status="429"}', values: '0x9 1+1x20' }
       - { series: 'process_open_fds{instance="a",job="g-counter"}', values: '10x9 95x20' }
       - { series: 'process_max_fds{instance="a",job="g-counter"}', values: '100x30' }
-      - { series: 'g_counter_limit_used_ratio{instance="a",flag="--max-counters"}', values: '0.5x30' }
-      - { series: 'g_counter_limit_used_ratio{instance="a",flag="--max-visitors"}', values: '0.95x30' }
+      - { series: 'g_counter_limit_used_ratio{instance="a",flag="--max-counters"}', values: '0.85x20 0.95x9' }
+      - { series: 'g_counter_limit_used_ratio{instance="a",flag="--max-visitors"}', values: '0.79x9 0.8x20' }
       # The certificate expires two weeks and ten minutes after the start of the test.
       - {
           series: 'g_counter_certificate_end_time_seconds{instance="a",flag="--tls-cert"}',
@@ -73,11 +73,19 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, job: g-counter }
             exp_annotations: { summary: a is using more than 90% of its file descriptors. }
-      - eval_time: 25m
+      - { eval_time: 9m, alertname: GCounterLimit, exp_alerts: [] }
+      - eval_time: 20m
         alertname: GCounterLimit
         exp_alerts:
-          - exp_labels: { severity: warning, instance: a, flag: --max-visitors }
-            exp_annotations: { summary: a has used 95% of --max-visitors. }
+          - &visitors
+            exp_labels: { severity: warning, instance: a, flag: --max-visitors }
+            exp_annotations: { summary: a has used 80% of --max-visitors. }
+      - eval_time: 28m
+        alertname: GCounterLimit
+        exp_alerts:
+          - *visitors
+          - exp_labels: { severity: warning, instance: a, flag: --max-counters }
+            exp_annotations: { summary: a has used 95% of --max-counters. }
       - { eval_time: 5m, alertname: GCounterCertificate, exp_alerts: [] }
       - eval_time: 25m
         alertname: GCounterCertificate

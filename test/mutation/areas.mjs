@@ -61,7 +61,14 @@ export const areas = [
       'disk/recovery',
       'disk/snapshot',
       'disk/disk-store.heavy',
+      'visitor-limit',
     ].map((name) => `test/server/store/${name}.test.ts`),
+  },
+  {
+    sources: ['visitors', 'visit-entry', 'visit-table'].map((name) => `src/server/store/${name}.ts`),
+    tests: ['visitors', 'visitor-limit', 'disk/once', 'disk/log-clock'].map(
+      (name) => `test/server/store/${name}.test.ts`,
+    ),
   },
   {
     sources: [
@@ -176,6 +183,7 @@ export const areas = [
         'store-location.heavy',
         'log-state.heavy',
         'upgrade.heavy',
+        'switch',
       ].map((name) => `test/server/store/etcd/${name}.test.ts`),
       'test/server/store/retries.test.ts',
     ],

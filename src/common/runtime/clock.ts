@@ -3,6 +3,8 @@
  * one.
  */
 
+export const HOUR_MS = 3_600_000;
+
 export interface Clock {
   /** Milliseconds since an arbitrary but fixed moment, with fractions. Never goes back. */
   nowMs(): number;

@@ -1,13 +1,11 @@
 /**
  * The function through which code writes a line to the log. Programs send it to stderr; simulations usually discard it.
  */
-import type { Clock } from './clock.ts';
+import { type Clock, HOUR_MS } from './clock.ts';
 
 export type Log = (text: string) => void;
 
 export const silent: Log = () => {};
-
-const HOUR_MS = 3_600_000;
 
 /** Returns a log for one kind of warning that every request can cause. It drops a line within an hour of the last one. */
 export function atMostHourly(clock: Clock, warn: Log): Log {

@@ -27,7 +27,7 @@
  * removed.
  */
 import assert from 'node:assert';
-import type { Clock } from '../../common/runtime/clock.ts';
+import { type Clock, HOUR_MS } from '../../common/runtime/clock.ts';
 import type { Log } from '../../common/runtime/log.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import type { Address } from './address.ts';
@@ -725,8 +725,6 @@ function arrivalLog(log: Log): (nodeId: string, address: Address) => void {
     else log(`${nodeId} is reached at ${address} instead of ${last}`);
   };
 }
-
-const HOUR_MS = 3_600_000;
 
 /**
  * Returns a function that filters the removals in a peer's gossip. It drops those that are dated far ahead of our

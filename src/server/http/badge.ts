@@ -138,7 +138,7 @@ export const countView = route('GET /views/{key}.svg', {
       'Adds 1 to a counter and returns its badge, so that a page can count views without a script or a token. The key must ' +
       'begin with a prefix from `--count-views`. `HEAD` requests and prefetches are not counted.',
     responses: { 200: picture },
-    errors: ['forbidden', 'overflow', ...storeErrors.raiseTo],
+    errors: ['forbidden', ...storeErrors.increment],
   },
   async handle({ store, state, access }, { request, key, query: params }) {
     checkNotOut(state);
@@ -151,7 +151,7 @@ export const countView = route('GET /views/{key}.svg', {
       );
     }
     // Treat an idempotency key like a visitor id. This route needs no token, so anybody could otherwise fill the table
-    // of idempotency keys, and other clients would be refused. Excess visitors are simply forgotten.
+    // of idempotency keys, and other clients would be refused. The visitors of views take no room from others.
     const ids = [params.once, givenKeyOf(request, params.idempotency_key)];
     const once = ids.find((id) => id !== undefined && !isGarbled(id));
     const isView = request.method === 'GET' && !isPrefetch(request);

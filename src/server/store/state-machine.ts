@@ -22,7 +22,8 @@ import { ApiError, overflow } from './api-error.ts';
 import { decideReplicaId } from './new-replica-id.ts';
 import type { RecordView } from './retries.ts';
 import type { Increment, StoreLimits } from './store.ts';
-import { visitorHash } from './visitors.ts';
+import { visitorHash } from './visit-entry.ts';
+import { isViewed, type VisitorLimits } from './visitors.ts';
 
 /** The state that a request is decided against, which includes the effects of all earlier requests. */
 export interface StoreView extends RecordView {
@@ -31,8 +32,10 @@ export interface StoreView extends RecordView {
   counters(): number;
   stateOf(key: string): CounterState | undefined;
   hasVisitor(hash: string): boolean;
-  /** Returns the encoded entry that the engine must store to remember this visitor of the counter. */
-  visitOf(key: string, hash: string): string;
+  /** The number of visitors, without those of views. */
+  keptVisitors(): number;
+  /** Returns the encoded entry that the engine must store to remember a visitor. */
+  visitOf(hash: string, isView: boolean): string;
 }
 
 /** Returns the increments with each visitor's text replaced by its hash, so that no engine stores the text. */
@@ -43,13 +46,15 @@ export const withHashes = (increments: readonly Increment[]): readonly Increment
       )
     : increments;
 
-interface Incremented {
+export interface Incremented {
   /** The changed counters. */
   readonly states: ReadonlyMap<string, CounterState>;
   /** How many of the changed counters are new. */
   readonly added: number;
   /** The entries of the visitors who count for the first time, by hash. */
   readonly visits: ReadonlyMap<string, string>;
+  /** How many of those visitors are not visitors of views. */
+  readonly keptVisitors: number;
   /** The counter's value after each increment. `hasCounted` is false for an increment from a known visitor. */
   readonly values: readonly number[];
   readonly hasCounted: readonly boolean[];
@@ -62,7 +67,7 @@ interface Incremented {
 export function increment(
   view: StoreView,
   increments: readonly Increment[],
-  limits: Pick<StoreLimits, 'maxCounters'>,
+  limits: Pick<StoreLimits, 'maxCounters'> & VisitorLimits,
 ): Incremented {
   const identity = view.identity();
   const states = new Map<string, CounterState>();
@@ -70,6 +75,7 @@ export function increment(
   const values: number[] = [];
   const hasCounted: boolean[] = [];
   let added = 0;
+  let keptVisitors = 0;
   for (const { key, amount, once, maxAmount } of increments) {
     const before = states.get(key) ?? view.stateOf(key);
     const value = before?.value ?? 0;
@@ -79,7 +85,11 @@ export function increment(
       values.push(value);
       continue;
     }
-    if (once !== undefined) visits.set(once, view.visitOf(key, once));
+    if (once !== undefined) {
+      const isView = isViewed(limits, key);
+      visits.set(once, view.visitOf(once, isView));
+      if (!isView) keptVisitors++;
+    }
     if (maxAmount !== undefined && value - (view.stateOf(key)?.value ?? 0) + amount > maxAmount) {
       const what = `incrementing ${JSON.stringify(key)} by more than ${maxAmount} at a time`;
       throw new ApiError('forbidden', `this token does not permit ${what}`);
@@ -90,8 +100,9 @@ export function increment(
     states.set(key, after);
     values.push(after.value);
   }
-  if (added > 0) checkRoom(view, added, limits);
-  return { states, added, visits, values, hasCounted };
+  if (added > 0) checkRoomForCounters(view, added, limits);
+  if (keptVisitors > 0) checkRoomForVisitors(view.keptVisitors() + keptVisitors, increments, limits);
+  return { states, added, visits, keptVisitors, values, hasCounted };
 }
 
 interface Merged {
@@ -126,14 +137,38 @@ export function merge(
     );
   }
   const isNew = found === undefined && changes.size > 0;
-  if (isNew) checkRoom(view, 1, limits);
+  if (isNew) checkRoomForCounters(view, 1, limits);
   return { state, changes, isNew, identity: next };
 }
 
-function checkRoom(view: StoreView, added: number, { maxCounters }: Pick<StoreLimits, 'maxCounters'>): void {
+function checkRoomForCounters(
+  view: StoreView,
+  added: number,
+  { maxCounters }: Pick<StoreLimits, 'maxCounters'>,
+): void {
   if (view.counters() + added <= maxCounters) return;
   throw new ApiError(
     'too_many_counters',
     `there can be at most ${maxCounters} counters; raise --max-counters to allow more`,
   );
+}
+
+/**
+ * The share of the limit on visitors that is open to a token with a limit on the amount. Web pages publish such tokens,
+ * so a stranger can invent any number of visitors with one. The rest of the room stays free for other programs.
+ */
+const PERCENT_FOR_LIMITED_TOKENS = 90;
+
+/** Throws an ApiError if a request with these increments may not raise the number of kept visitors to `needed`. */
+function checkRoomForVisitors(
+  needed: number,
+  increments: readonly Increment[],
+  { maxVisitors = Infinity }: VisitorLimits,
+): void {
+  const isLimited = increments.some(({ maxAmount }) => maxAmount !== undefined);
+  if (100 * needed <= (isLimited ? PERCENT_FOR_LIMITED_TOKENS : 100) * maxVisitors) return;
+  const why = isLimited
+    ? `a token that limits the amount can only add visitors until the server has ${PERCENT_FOR_LIMITED_TOKENS}% of its limit of ${maxVisitors}`
+    : `the server can remember at most ${maxVisitors} visitors`;
+  throw new ApiError('too_many_visitors', `${why}; raise --max-visitors to allow more`);
 }

@@ -1,4 +1,4 @@
-/** Tests a rolling upgrade from the last release on a real etcd. The steps are those of the manual. */
+/** Tests an upgrade from the last release on a real etcd. The steps are those of the manual. */
 import { expect, test } from 'vitest';
 import { Gateway } from '../../../src/server/store/etcd/gateway.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
@@ -10,7 +10,8 @@ import {
   serverOf,
   type Version,
 } from '../../support/process/last-release.ts';
-import { type ServerProcess, startServer } from '../../support/process/server-process.ts';
+import { run } from '../../support/process/program.ts';
+import { ServerProcess } from '../../support/process/server-process.ts';
 import { freePort } from '../../support/process/servers.ts';
 import { scaled } from '../../support/suite.ts';
 
@@ -35,48 +36,59 @@ async function causeSnapshot(endpoint: string, { port }: ServerProcess): Promise
   await until(async () => (await latestSnapshot(endpoint)) !== before);
 }
 
-test.skipIf(!hasEtcd || !hasLastRelease)(
-  `servers of the last release on etcd are upgraded one at a time under load, load each other's snapshots, and count each acknowledged increment once${etcdSuffix}${lastReleaseSuffix}`,
-  async () => {
+test.skipIf(!hasEtcd || !hasLastRelease).each(['SIGTERM', 'SIGSTOP'] as const)(
+  `new servers on etcd wait for those of the last release, and count each acknowledged increment once if the last old server gets %s under load${etcdSuffix}${lastReleaseSuffix}`,
+  async (signal) => {
     const { endpoint } = await EtcdCluster.start(1);
+    const store = ['--store', `etcd://${endpoint}/rolling`];
     const started: ServerProcess[] = [];
-    const start = async (version: Version, port: number): Promise<ServerProcess> => {
-      const args = ['--port', String(port), '--store', `etcd://${endpoint}/rolling`];
-      const server = await startServer({ isBare: true, args, ...serverOf(version) });
+    const launch = (version: Version, port: number): ServerProcess => {
+      const args = ['--port', String(port), ...store];
+      const server = new ServerProcess({ isBare: true, args, ...serverOf(version) });
       started.push(server);
       return server;
     };
-    let a = await start('last', await freePort());
-    let b = await start('last', await freePort());
-    let c = await start('last', await freePort());
-    const load = new Load({ clients: CLIENTS, keys: KEYS, targets: () => [a, b, c] });
-    // Every server writes before the first snapshot, so that the snapshot has several lanes.
+    const ports = [await freePort(), await freePort(), await freePort()] as const;
+    const [first, last] = [
+      await launch('last', ports[0]).serving(),
+      await launch('last', ports[1]).serving(),
+    ];
+    const load = new Load({ clients: CLIENTS, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
+    // Both servers write before the snapshot, so that the snapshot has several lanes.
     await load.more(100);
+    await first.post('/counter/incr/likes', { once: 'before the snapshot' });
+    await first.kill('SIGTERM');
+    await causeSnapshot(endpoint, last);
 
-    // Each version starts from a snapshot of the other. The writer of the snapshot keeps running with the state that it
-    // built from the log, so the checksums in the entries reveal any difference. Only the writer runs during the large
-    // batches, because sending them to every server costs etcd a lot of CPU time.
-    await Promise.all([b.kill('SIGTERM'), c.kill('SIGTERM')]);
-    await causeSnapshot(endpoint, a);
-    [b, c] = await Promise.all([start('last', b.port), start('current', c.port)]);
+    const waiting = launch('current', ports[0]);
+    await until(() => waiting.stderr.includes('servers of an earlier version hold slots'));
     await load.more(100);
-
-    await Promise.all([a.kill('SIGTERM'), b.kill('SIGTERM')]);
-    await causeSnapshot(endpoint, c);
-    [a, b] = await Promise.all([start('last', a.port), start('last', b.port)]);
-    await load.more(100);
-
-    await b.kill('SIGKILL');
-    b = await start('current', b.port);
+    await last.post('/counter/incr/likes', { once: 'while a new server waits' });
+    last.signal(signal);
+    await waiting.serving();
+    expect(waiting.stderr).toContain('switched the log in etcd to format 2');
     await load.more(50);
-    await a.kill('SIGTERM');
-    a = await start('current', a.port);
-    await load.more(50);
+    last.signal('SIGCONT');
+    expect((await last.exit).status).toBe(signal === 'SIGTERM' ? 0 : 1);
+    expect(await launch('last', ports[1]).exit).toMatchObject({
+      status: 1,
+      stderr: expect.stringContaining('upgrade the server'),
+    });
 
+    // One server replays the switch, and one starts from a snapshot. The checksums in entries reveal any difference.
+    const replaying = await launch('current', ports[1]).serving();
+    await causeSnapshot(endpoint, waiting);
+    const servers = [waiting, replaying, await launch('current', ports[2]).serving()];
+    await load.more(100);
     await load.end();
-    for (const server of [a, b, c]) {
+    for (const server of servers) {
       for (const key of KEYS) expect((await server.read(key)).value).toBe(load.acknowledged(key));
+      for (const once of ['before the snapshot', 'while a new server waits'])
+        await server.post('/counter/incr/likes', { once });
+      expect((await server.read('likes')).value).toBe(2);
     }
     for (const server of started) expect(server.stderr).not.toContain('different results');
+    const exported = await run('bin/g-counter-server', ['export', ...store, '--format', 'csv']);
+    expect(exported.stdout).toContain('\nlikes,2\n');
   },
 );

@@ -300,6 +300,7 @@ export function describeStore(engine: string, open: OpenStore): void {
         'too_many_counters',
         'too_many_idempotency_keys',
         'too_many_nodes',
+        'too_many_visitors',
       ]);
     });
 

@@ -8,8 +8,8 @@ import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import type { CounterClient } from '../../../src/client/client.ts';
 
-/** The commit of the last release, 4.0.0. */
-const COMMIT = 'e364c00b';
+/** The commit of the last release, 4.1.0. */
+const COMMIT = '74fc7230';
 const BUILT = 'dist/test/releases';
 
 export type Version = 'last' | 'current';

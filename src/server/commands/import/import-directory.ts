@@ -35,6 +35,10 @@ import type { EtcdCliOptions } from '../etcd-options.ts';
 import { checkNoCopyImported, claimSource, CopyImportedError } from './import-copies.ts';
 import { wasAloneAtFirst } from './import-origin.ts';
 
+/** An entry of this version would switch the log to the current format, and so stop all servers of an earlier version. */
+const OLD_FORMAT =
+  'the log in etcd has the format of a version before 5.0.0: upgrade its servers first, or start one if it has none, and then repeat the import';
+
 /**
  * Copies the data directory `from` to etcd. Rejects with a UsageError if `from` is not a readable directory, or with
  * an Error that says why the import did not finish.
@@ -60,6 +64,8 @@ export async function importDirectory(from: string, options: EtcdCliOptions): Pr
     if (found === undefined)
       throw new Error(`${from} is not a data directory: it has no data files of a server. Check --from`);
     etcd = await connectEtcd(options);
+    await etcd.log.catchUp().catch(explainEtcd);
+    if (etcd.log.state.needsSwitch) throw new Error(OLD_FORMAT);
     const { source } = found;
     await checkNoCopyImported(source, found.identity, etcd).catch(explainEtcd);
     const directory = await withOwnReplicaId(files, found).catch(explain);

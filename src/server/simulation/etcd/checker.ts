@@ -10,7 +10,7 @@
  *   4. At the end, all servers agree on a value. It is the sum of the acknowledged increments and of any subset of the
  *      increments whose outcome is unknown.
  *
- * In addition, clients.ts checks that retries always get the same response, and that each visitor counts once.
+ * In addition, clients.ts checks that retries always get the same response, and that the visitor of a like counts once.
  */
 import { formatRanges, includes, subsetSums } from '../../../common/sim/ranges.ts';
 import type { FinalValues } from '../server-run.ts';

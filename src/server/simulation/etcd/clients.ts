@@ -10,7 +10,7 @@ import { ApiError } from '../../store/api-error.ts';
 import type { Counted, Idempotency, NamedCounter, Store } from '../../store/store.ts';
 import { below, pick, type Streams } from '../../../common/sim/random.ts';
 import type { EtcdOperation, IncrementOperation, OtherOperation } from './checker.ts';
-import type { Host } from './host.ts';
+import { type Host, VIEWED_KEY } from './host.ts';
 
 /** The counters that only get ordinary increments. Each of the other keys below exercises one special case. */
 const PLAIN_KEYS = ['likes', 'views', 'plays'];
@@ -25,6 +25,7 @@ export const KEYS: readonly string[] = [
   RAISED_KEY,
   MERGED_KEY,
   LIKED_KEY,
+  VIEWED_KEY,
   LARGE_KEY,
   ...FULL_KEYS,
 ];
@@ -39,6 +40,9 @@ const MAX_RETRY_MS = 4000;
 const LOST_ANSWERS = 0.1;
 /** The fraction of requests with an idempotency key that are sent once more after they have succeeded. */
 const REPEATED = 0.2;
+
+/** The errors that every later attempt of a request would get too, because no counter falls and no visitor expires. */
+const FINAL_REFUSALS: ReadonlySet<string> = new Set(['overflow', 'too_many_visitors']);
 
 interface ClientsOptions {
   readonly hosts: readonly Host[];
@@ -102,7 +106,8 @@ export class Clients {
     const choice = random.next();
     const amount = 1 + below(random, MAX_AMOUNT);
     const key = pick(random, PLAIN_KEYS);
-    if (choice < 0.3) this.#incrementOnce([[key, amount]]);
+    if (choice < 0.27) this.#incrementOnce([[key, amount]]);
+    else if (choice < 0.3) this.#incrementOnce([[VIEWED_KEY, 1]], `visitor ${below(random, VISITORS)}`);
     else if (choice < 0.35) this.#incrementOnce([[LIKED_KEY, 1]], `visitor ${below(random, VISITORS)}`);
     else if (choice < 0.45) this.#incrementOnce(PLAIN_KEYS.map((each) => [each, amount]));
     else if (choice < 0.58) this.#incrementWithoutRetry([[key, amount]]);
@@ -141,7 +146,8 @@ export class Clients {
   }
 
   /**
-   * Sends increments with an idempotency key, and retries them until they succeed or overflow. `once` is a visitor id.
+   * Sends increments with an idempotency key, and retries them until they succeed or exceed a limit. `once` is a
+   * visitor id.
    */
   #incrementOnce(entries: readonly (readonly [key: string, amount: number])[], once?: string): void {
     const random = this.#random;
@@ -170,7 +176,8 @@ export class Clients {
         if (counted.hasCounted?.[index] === false) this.#refuse(operation);
         else this.#answer(operation, counted.values[index]);
       }
-      if (once !== undefined && counted.hasCounted?.[0] === true) {
+      // The visitors of views can be forgotten at the limit, and then count again.
+      if (once !== undefined && increments[0]?.key !== VIEWED_KEY && counted.hasCounted?.[0] === true) {
         const earlier = this.#likes.get(once);
         if (earlier !== undefined && isCertain([...earlier.operations, ...operations]))
           this.problems.push(`${once} was counted twice, in ${earlier.id} and in ${id}`);
@@ -179,7 +186,7 @@ export class Clients {
       if (random.next() < REPEATED) this.#options.clock.after(random.next() * MAX_RETRY_MS, ask);
     };
     const refused = (error: unknown): void => {
-      if (codeOf(error) !== 'overflow' || isOver) return;
+      if (!FINAL_REFUSALS.has(codeOf(error)) || isOver) return;
       for (const operation of operations) this.#refuse(operation);
       end();
     };

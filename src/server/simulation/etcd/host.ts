@@ -160,7 +160,16 @@ const RESTART_MS = 1000;
  * fall behind them.
  */
 const MIN_LOG_BYTES = 10_000;
-const LIMITS = { maxCounters: 100_000, maxNodes: 1000, maxIdempotencyRecords: 100_000 };
+/** The counter of views. Its visitors use the room that the visitors of other counters leave. */
+export const VIEWED_KEY = 'viewed';
+/** The clients have more visitors than `maxVisitors`, so busy runs reach that limit. */
+const LIMITS = {
+  maxCounters: 100_000,
+  maxNodes: 1000,
+  maxIdempotencyRecords: 100_000,
+  maxVisitors: 10,
+  viewsPrefixes: [VIEWED_KEY],
+};
 
 /** Starts a simulated server with the real `EtcdStore`, as opposed to the deliberately buggy variants in the tests. */
 export const shippedFrontEnd: CreateFrontEnd = ({

@@ -82,7 +82,7 @@ function* recordsOf({
   const past = counters.asOfNow();
   const beginMs = nowMs();
   const ids = idempotencyRecords.ids();
-  const entries = [...visitors.entries(VISITORS)];
+  const entries = visitors.entries(VISITORS);
   try {
     yield { segment: { format: FORMAT, number: 1, file: NO_FILE, snapshots: [] }, identity };
     for (const chunk of past.chunks()) {

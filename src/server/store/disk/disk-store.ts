@@ -31,7 +31,7 @@ import {
 } from '../../../common/crdt/replica-id.ts';
 import { type Clock, pause, type Timer, within } from '../../../common/runtime/clock.ts';
 import type { Files } from '../../../common/runtime/files.ts';
-import { atMostHourly, type Log } from '../../../common/runtime/log.ts';
+import type { Log } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { ApiError } from '../api-error.ts';
 import type { Counters } from '../counters.ts';
@@ -52,7 +52,7 @@ import type {
   Store,
   StoreLimits,
 } from '../store.ts';
-import { DISPLACED_WARNING, type Visitors } from '../visitors.ts';
+import { roomWarning, usedRoom, type Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
 import { DirectoryError, LostLogError } from './directory-check.ts';
 import { GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
@@ -132,6 +132,7 @@ export class DiskStore implements Store {
   readonly #counters: Counters;
   readonly #idempotencyRecords: IdempotencyRecords;
   readonly #visitors: Visitors;
+  readonly #warnOfRoom: (used: number) => void;
   /** The offset to add to `pauses.runningMs()` to get the time on the log's clock (see `#nowMs`). */
   readonly #logAheadMs: number;
   readonly #log: WriteAheadLog;
@@ -212,18 +213,14 @@ export class DiskStore implements Store {
       onFailure: (error) => this.#fail(error),
       onWritten: () => this.#rescue.discard(),
     });
-    const warnHourly = atMostHourly(clock, warn);
-    const warnIfDisplaced = (): void => {
-      if (visitors.takeDisplaced()) warnHourly(DISPLACED_WARNING);
-    };
-    // Recovery displaces visitors too, if the log has more of them than the limit allows.
-    warnIfDisplaced();
+    this.#warnOfRoom = roomWarning(clock, warn);
+    this.#warnOfRoom(this.#usedRoom());
     this.#groupCommit = new GroupCommit({
       ...shared,
       afterThisTurn,
       onCommit: ({ increments }, durationMs) => {
         this.#snapshotter.changed();
-        warnIfDisplaced();
+        this.#warnOfRoom(this.#usedRoom());
         onCommit(increments, durationMs);
       },
       onFailure: (error) => this.#fail(error),
@@ -236,7 +233,8 @@ export class DiskStore implements Store {
       counters: () => pending.counters,
       stateOf: (key) => pending.stateOf(key),
       hasVisitor: (hash) => pending.hasVisitor(hash),
-      visitOf: (key, hash) => visitors.entryOf(key, hash, this.#nowMs()),
+      keptVisitors: () => pending.keptVisitors,
+      visitOf: (hash, isView) => visitors.entryOf(hash, isView, this.#nowMs()),
       recordOf: (id) => pending.idempotencyRecordOf(id)?.record,
       fingerprintOf: (id) => pending.idempotencyRecordOf(id)?.record.fingerprint,
       removedOwners: (valid) => idempotencyRecords.removedOwners(valid, this.#nowMs()),
@@ -300,6 +298,7 @@ export class DiskStore implements Store {
       fault: failure && { code: 'read-only', message: failure.message },
       counters: this.#counters.size,
       idempotencyRecords: this.#idempotencyRecords.size,
+      roomUsedByVisitors: this.#usedRoom(),
       visitors: this.#visitors.size,
       logBytes: this.#log.bytes,
       snapshots: this.#snapshotter.written,
@@ -316,11 +315,10 @@ export class DiskStore implements Store {
     }
     if (this.refusal !== undefined) throw this.refusal;
     this.#leaveAbandonedId();
-    const { states, added, visits, values, hasCounted } = increment(
-      this.#view,
-      withHashes(increments),
-      this.#options.limits,
-    );
+    // A full server may commit nothing for hours, so a request that will be refused has to cause the warning too.
+    this.#warnOfRoom(this.#usedRoom());
+    const decided = increment(this.#view, withHashes(increments), this.#options.limits);
+    const { states, values, hasCounted } = decided;
     const bounded: string[] = [];
     for (const [key, state] of states) if (isBounded(state)) bounded.push(key);
     if (bounded.length > 0 && this.otherMembers?.exist) throw this.otherMembers.refusalOfIncrement(bounded);
@@ -330,10 +328,7 @@ export class DiskStore implements Store {
       return { nodeId, values, hasCounted };
     }
     const batch = this.#groupCommit.openBatch();
-    for (const [key, state] of states) batch.set(key, state);
-    for (const [hash, entry] of visits) batch.addVisitor(hash, entry);
-    batch.increments += counted;
-    batch.newCounters += added;
+    batch.add(decided, counted);
     if (idempotency !== undefined) {
       const { id, fingerprint } = idempotency;
       const kept = valuesToKeep(increments, values, hasCounted);
@@ -627,6 +622,11 @@ export class DiskStore implements Store {
     const isOwn = (state?: CounterState): boolean => state?.suffix === suffix && state.own > 0;
     for (const counter of this.#counters.list('')) if (isOwn(counter)) return true;
     return this.#groupCommit.pendingKeys().some((key) => isOwn(this.#groupCommit.stateOf(key)));
+  }
+
+  #usedRoom(): number {
+    this.#visitors.trim(this.#nowMs());
+    return usedRoom(this.#visitors, this.#options.limits);
   }
 
   /**

@@ -16,6 +16,7 @@ import type { Identity, Outgrown } from '../../../common/crdt/replica-id.ts';
 import type { Clock } from '../../../common/runtime/clock.ts';
 import { ApiError } from '../api-error.ts';
 import { bytesOfRecord, type IdempotencyRecord } from '../idempotency.ts';
+import type { Incremented } from '../state-machine.ts';
 import type { LogRecord } from './record.ts';
 import type { Committed } from './recovery.ts';
 import type { WriteAheadLog } from './write-ahead-log.ts';
@@ -66,6 +67,11 @@ export class GroupCommit {
   /** The number of counters, including those that uncommitted batches will create. */
   get counters(): number {
     return this.#options.counters.size + this.#sum(({ newCounters }) => newCounters);
+  }
+
+  /** The number of visitors without those of views, including the visitors of uncommitted batches. */
+  get keptVisitors(): number {
+    return this.#options.visitors.keptSize + this.#sum(({ keptVisitors }) => keptVisitors);
   }
 
   hasRoomForIdempotencyRecord(): boolean {
@@ -236,9 +242,11 @@ export class Batch implements LogRecord {
   readonly #merged = new Map<string, GCounter>();
   readonly idempotencyRecords = new Map<string, IdempotencyRecord>();
   idempotencyBytes = 0;
-  /** The concatenated log entries of the visitors that this batch counts for the first time (see visitors.ts). */
+  /** The concatenated log entries of the visitors that this batch counts for the first time (see visit-entry.ts). */
   visitors?: string;
   readonly visitorHashes = new Set<string>();
+  /** How many of those visitors are not visitors of views. */
+  keptVisitors = 0;
   /** The server's new identity, if the server switches to a new replica id in this batch. */
   identity?: Identity;
   /**
@@ -292,9 +300,16 @@ export class Batch implements LogRecord {
     return totals;
   }
 
-  addVisitor(hash: string, entry: string): void {
-    this.visitorHashes.add(hash);
-    this.visitors = (this.visitors ?? '') + entry;
+  /** Records the effects of a request, of whose increments `counted` have counted. */
+  add({ states, added, visits, keptVisitors }: Incremented, counted: number): void {
+    for (const [key, state] of states) this.set(key, state);
+    for (const [hash, entry] of visits) {
+      this.visitorHashes.add(hash);
+      this.visitors = (this.visitors ?? '') + entry;
+    }
+    this.increments += counted;
+    this.newCounters += added;
+    this.keptVisitors += keptVisitors;
   }
 
   remember(id: string, record: IdempotencyRecord): void {

@@ -7,12 +7,14 @@ import { boolean, integer, list, members, NewerVersionError, text } from '../../
 import { decodeWithTotals, totalsFrom } from '../decode-totals.ts';
 import type { IdempotencyRecord } from '../idempotency.ts';
 import { packIntegers, unpackIntegers } from '../packed-integers.ts';
+import { fromShortEntries } from '../visit-entry.ts';
 
 /**
- * The format version that this server writes. It refuses to start on a log with a higher version. It can read format 1,
- * which differs in the `counted` field of `StoredIdentity`, and continues such a log in a new segment.
+ * The format version that this server writes. It refuses to start on a log with a higher version, and continues a log
+ * with a lower version in a new segment. Format 2 has short hashes for visitors, and format 1 also differs in the
+ * `counted` field of `StoredIdentity`.
  */
-export const FORMAT = 2;
+export const FORMAT = 3;
 
 function format(json: unknown): number {
   const number = integer(json);
@@ -138,10 +140,12 @@ const LogRecord = object({
   outgrown: optional(listOf(pairOf(text, text))),
   /** The remembered results of requests, by idempotency key, so that retries are recognized after a restart. */
   idempotencyRecords: as('answers', optional(mapOf(text, idempotencyRecord))),
-  /** The visitors that were counted, as concatenated entries (see visitors.ts). */
-  visitors: as('visits', optional(text)),
-  /** Visitor entries in the shorter format that older versions wrote. `fromEarlier` converts them. */
-  earlierVisitors: as('visitors', optional(text)),
+  /** The visitors that were counted, as concatenated entries (see visit-entry.ts). */
+  visitors: as('seen', optional(text)),
+  /** The visitors in format 2, whose entries have a group and a short hash. */
+  groupedVisitors: as('visits', optional(text)),
+  /** The visitors that builds before 0.2.0 wrote, whose entries have a short hash and no group. */
+  ungroupedVisitors: as('visitors', optional(text)),
   /** Describes a snapshot that has been written and synced. It may not have been renamed to `counters.json` yet. */
   snapshot: optional(Snapshot),
   /** Set in the last record of a segment, to say that the next segment exists on disk. */
@@ -162,6 +166,12 @@ export function decodeRecord(record: Buffer): LogRecord {
   const { json, totals } = decodeWithTotals(record, hasTotals ? TOTALS : undefined);
   const decoded = LogRecord(json);
   return totals === undefined ? decoded : { ...decoded, totals };
+}
+
+/** Returns the visitors of a record in the current format, or undefined if it has none. */
+export function visitorsOf({ visitors, groupedVisitors, ungroupedVisitors }: LogRecord): string | undefined {
+  if (groupedVisitors !== undefined) return fromShortEntries(groupedVisitors, 2);
+  return ungroupedVisitors === undefined ? visitors : fromShortEntries(ungroupedVisitors, 0);
 }
 
 /** Nearly every record begins with this text. The totals of such a record are decoded by a faster parser. */

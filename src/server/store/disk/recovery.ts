@@ -66,7 +66,7 @@ interface RecoveryOptions extends NodeIdOptions {
 /**
  * The log's clock continues from the latest time in the log, unless that time has reached this limit of 150 years.
  * Releases before 1.1.8 began a log at the time of the system clock, which may have been far in the future, and the time
- * of a visit only has room for 191 years (see visitors.ts). The clock of such a log steps back to 0, which gives each of
+ * of their visits only had room for 191 years. The clock of such a log steps back to 0, which gives each of
  * its idempotency records and visitors a whole new window.
  */
 const MAX_START_MS = 150 * 365 * 86_400_000;
@@ -94,7 +94,7 @@ export async function recover(files: Files, options: RecoveryOptions): Promise<R
     missing.push({ timeMs: nowMs });
   }
   idempotencyRecords.sort(nowMs);
-  visitors.sort(nowMs);
+  visitors.endAt(nowMs);
   const found = { counters, idempotencyRecords, visitors, nowMs };
   let identity = convertIdentity(stored, counters);
   const newest = replayed.segments.at(-1);

@@ -5,14 +5,23 @@
  * both contain some of the same changes.
  */
 import { type Identity, noteOutgrown } from '../../../common/crdt/replica-id.ts';
+import { HOUR_MS } from '../../../common/runtime/clock.ts';
 import { DecodeError, NewerVersionError } from '../../../common/runtime/decode.ts';
 import type { Files } from '../../../common/runtime/files.ts';
 import { Counters } from '../counters.ts';
 import { IdempotencyRecords } from '../idempotency.ts';
 import type { IdempotencyLimits } from '../store.ts';
-import { fromEarlier, HOUR_MS, latestVisitMs, type VisitorLimits, Visitors } from '../visitors.ts';
+import { latestVisitMs } from '../visit-entry.ts';
+import { type VisitorLimits, Visitors } from '../visitors.ts';
 import { ADVICE, CorruptFile, scanFrames } from './frame.ts';
-import { decodeRecord, FORMAT, type LogRecord, type Snapshot, type StoredIdentity } from './record.ts';
+import {
+  decodeRecord,
+  FORMAT,
+  type LogRecord,
+  type Snapshot,
+  type StoredIdentity,
+  visitorsOf,
+} from './record.ts';
 import { bytesOf, readSnapshot, SNAPSHOT_FILE } from './snapshot.ts';
 import { contentWith, emptyContent, type Segment, segmentName, segmentNumber } from './segment.ts';
 import { latestSnapshots } from './write-ahead-log.ts';
@@ -222,11 +231,9 @@ class Replay implements Replayed {
     this.counters.restore(this.identity, record.totals);
   }
 
-  #takeTimes(
-    { idempotencyRecords, earlierVisitors, timeMs: nowMs, ...rest }: LogRecord,
-    segment: number,
-  ): void {
-    const visitors = earlierVisitors === undefined ? rest.visitors : fromEarlier(earlierVisitors);
+  #takeTimes(logRecord: LogRecord, segment: number): void {
+    const { idempotencyRecords, totals, timeMs: nowMs } = logRecord;
+    const visitors = visitorsOf(logRecord);
     let recordMs = 0;
     if (visitors !== undefined) {
       this.visitors.add(visitors);
@@ -236,7 +243,7 @@ class Replay implements Replayed {
     // Releases before 1.1.8 set the log's clock back if the system clock was behind it, and did not always record that.
     // A record with totals reveals such a step, because its times are those of new requests, and not of copies.
     // A visit only has an hour, so it only shows that the clock was not past the end of that hour.
-    if (rest.totals !== undefined) {
+    if (totals !== undefined) {
       if (idempotencyRecords?.size) this.#stepBackTo(recordMs);
       else if (visitors) this.#stepBackTo(recordMs + HOUR_MS - 1);
     }

@@ -16,20 +16,22 @@ import {
   text,
 } from '../../../common/runtime/decode.ts';
 import type { Idempotency, Increment, StoreLimits } from '../store.ts';
-import { VISITOR_HASH } from '../visitors.ts';
+import { HASH_CHARS } from '../visit-entry.ts';
+import { FORMAT_1_HASH_CHARS } from './format-1-visitors.ts';
 
 /**
  * The version of the format of entries and snapshots. All servers must compute the same result for each request, so a
- * change in how requests are applied also needs a new version. A server stops when it reads a newer version.
+ * change in how requests are applied also needs a new version. A server stops when it reads a newer version, and only
+ * writes this one. Format 1 has shorter hashes and another rule for visitors (see format-1-visitors.ts).
  */
-export const FORMAT = 1;
+export const FORMAT = 2;
 
 export function format(json: unknown): number {
   const number = integer(json);
-  if (number === FORMAT) return number;
-  if (number < FORMAT) throw new DecodeError(`${number} is not a valid format number`);
+  if (number < 1) throw new DecodeError(`${number} is not a valid format number`);
+  if (number <= FORMAT) return number;
   throw new NewerVersionError(
-    `it has format ${number}, but this server only supports format ${FORMAT}: upgrade the server`,
+    `it has format ${number}, but this server only supports formats up to ${FORMAT}: upgrade the server`,
   );
 }
 
@@ -117,6 +119,7 @@ export interface EntryHead {
 }
 
 export interface Entry extends EntryHead {
+  readonly format: number;
   readonly requests: readonly Request[];
 }
 
@@ -162,13 +165,14 @@ export const signatureOf = (value: string): string | undefined => /^\[\d+,"\w+",
 /** Decodes an entry. Throws a DecodeError if the value is malformed or in a newer format. */
 export function decodeEntry(value: string): Entry {
   const json = decodeJson(value);
-  format(list(json)[0]);
+  const version = format(list(json)[0]);
+  const hashChars = version === 1 ? FORMAT_1_HASH_CHARS : HASH_CHARS;
   const [, writer, serial, slot, timeMs, position, checksum, all] = list(json, 8);
   const requests: Request[] = [];
   for (const each of list(all)) {
     const last = requests.at(-1);
     if (typeof each !== 'number')
-      requests.push(Array.isArray(each) ? incrementsFrom(each) : OtherRequest(each));
+      requests.push(Array.isArray(each) ? incrementsFrom(each, hashChars) : OtherRequest(each));
     else if (last === undefined || requests.length + integer(each) > MAX_REQUESTS) {
       throw new DecodeError(
         `this log entry repeats a request that it does not contain, or expands to more than ${MAX_REQUESTS} requests`,
@@ -176,6 +180,7 @@ export function decodeEntry(value: string): Entry {
     } else for (let times = 0; times < each; times++) requests.push(last);
   }
   return {
+    format: version,
     writer: text(writer),
     serial: integer(serial),
     slot: text(slot),
@@ -186,11 +191,11 @@ export function decodeEntry(value: string): Entry {
   };
 }
 
-function incrementsFrom(json: unknown): IncrementRequest {
+function incrementsFrom(json: unknown, hashChars: number): IncrementRequest {
   const [increments, id, fingerprint, formerId] = list(json, 4);
   return {
     type: 'increment',
-    increments: list(increments).map(incrementFrom),
+    increments: list(increments).map((each) => incrementFrom(each, hashChars)),
     idempotency:
       id === undefined
         ? undefined
@@ -202,10 +207,13 @@ function incrementsFrom(json: unknown): IncrementRequest {
   };
 }
 
-function incrementFrom(json: unknown): Increment {
+const isHash = (hash: string, chars: number): boolean =>
+  hash.length === chars && /^[A-Za-z0-9+/]+$/.test(hash);
+
+function incrementFrom(json: unknown, hashChars: number): Increment {
   if (typeof json === 'string') return { key: json, amount: 1 };
   const [key, amount, once = null, maxAmount] = list(json, 4);
-  if (once !== null && !VISITOR_HASH.test(text(once))) throw new DecodeError('a visitor hash is malformed');
+  if (once !== null && !isHash(text(once), hashChars)) throw new DecodeError('a visitor hash is malformed');
   return {
     key: text(key),
     amount: integer(amount),

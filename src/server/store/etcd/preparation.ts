@@ -1,8 +1,8 @@
 /**
  * Runs the steps that a server on etcd must complete before it accepts increments.
  *
- * The server reads the log, claims a slot, copies any data from the old layout, and writes its limits to the log. Reads
- * only need the first step, which is also the only one that works while etcd is full.
+ * The server reads the log, switches it to the current format, claims a slot, copies any data from the old layout, and
+ * writes its limits to the log. Reads only need the first step, which is also the only one that works while etcd is full.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type Clock, pause } from '../../../common/runtime/clock.ts';
@@ -10,7 +10,7 @@ import type { Log } from '../../../common/runtime/log.ts';
 import { ApiError } from '../api-error.ts';
 import type { StoreLimits } from '../store.ts';
 import type { Connection } from './endpoints.ts';
-import { type Limits, limitsFrom } from './entry.ts';
+import { FORMAT, type Limits, limitsFrom } from './entry.ts';
 import { asApiError, unavailable } from './errors.ts';
 import type { SharedLog } from './shared-log.ts';
 import type { Slots } from './slots.ts';
@@ -57,6 +57,7 @@ export class Preparation {
    */
   async run(onWait: () => void): Promise<void> {
     await this.#until(() => this.#log.catchUp());
+    if (this.#log.state.needsSwitch) await this.#until(() => this.#switchWhenAlone(), onWait);
     await this.#slots.claim((why) => {
       this.obstacle = why;
       onWait();
@@ -75,6 +76,33 @@ export class Preparation {
 
   stop(): void {
     this.#status = 'stopped';
+  }
+
+  /**
+   * Switches the log to the current format, unless a server of an earlier release holds a slot. That server would have
+   * to stop, so a single new server, perhaps a developer's, could end the service. Resolves with a message for the
+   * operator if it has to wait.
+   *
+   * A new server only claims its slot after this step, so every slot that is held before the switch is an old server's.
+   */
+  async #switchWhenAlone(): Promise<string | undefined> {
+    const held = (await this.#slots.list()).filter(({ heldBy }) => heldBy !== undefined);
+    await this.#log.catchUp();
+    if (!this.#log.state.needsSwitch) return undefined;
+    if (held.length > 0) {
+      const names = held.map(({ slot }) => slot).join(', ');
+      return `servers of an earlier version hold slots (${names}), and cannot share the log with this one: stop them. GET /slots shows their addresses`;
+    }
+    await this.#switchFormat();
+    return undefined;
+  }
+
+  /** Any entry of this server switches the log. Its limits are the entry that it would have to write next anyway. */
+  async #switchFormat(): Promise<void> {
+    await this.#log.append({ type: 'limits', limits: limitsFrom(this.#options.limits) });
+    this.#options.info(
+      `switched the log in etcd to format ${FORMAT}, which versions before 5.0.0 cannot read`,
+    );
   }
 
   async #updateLog(onWait?: () => void): Promise<void> {
@@ -109,6 +137,8 @@ export class Preparation {
   }
 
   async #setLimits(): Promise<void> {
+    // etcd has been restored to a time before the switch. The slots that are held may be those of new servers.
+    if (this.#log.state.needsSwitch) await this.#switchFormat();
     const limits = limitsFrom(this.#options.limits);
     const before = this.#log.state.limits;
     if (this.#needsLimits && !isDeepStrictEqual(limits, before)) {

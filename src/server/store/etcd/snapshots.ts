@@ -117,7 +117,7 @@ export async function loadSnapshot(
   head: Head,
   replaced: LogState,
 ): Promise<LogState> {
-  const state = new LogState(replaced);
+  const state = new LogState(head.format, replaced);
   let checksum = 0;
   for (let from = 0; from < head.pieces; from += PIECES_AT_ONCE) {
     const to = Math.min(head.pieces, from + PIECES_AT_ONCE);

@@ -397,20 +397,25 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
   });
 
   test(
-    `a server of the last release counts on a store with a recorded source, and repeating an import of that release records its source${lastReleaseSuffix}`,
+    `import changes nothing while the log has the format of the last release, and succeeds after the upgrade${lastReleaseSuffix}`,
     { skip: !hasEtcd || !hasLastRelease },
     async () => {
       const args = ['--port', '0', '--store', storeAt(etcd.endpoint)];
-      const original = await directoryOf(addTo(['x'], 100));
-      const copy = await copyOf(original);
-      const importAsLast = (): Promise<Exit> =>
-        run(serverOf('last').launcher ?? '', ['import', '--from', copy, '--store', store]);
-      expect((await importAsLast()).status).toBe(0);
-      expect((await importFrom(copy)).status).toBe(0);
-      expect((await importFrom(original)).status).toBe(1);
-      expect((await importAsLast()).status).toBe(0);
-      const front = await startServer({ isBare: true, args, ...serverOf('last') });
-      expect(await front.increment('x', 1)).toBe(101);
+      const directory = await directoryOf(addTo(['x'], 100));
+      const filesOf = (): string[] =>
+        readdirSync(directory).map((name) => readFileSync(join(directory, name), 'utf8'));
+      const files = filesOf();
+      const last = await startServer({ isBare: true, args, ...serverOf('last') });
+      expect(await importFrom(directory)).toMatchObject({
+        status: 1,
+        stderr: expect.stringContaining('upgrade its servers first'),
+      });
+      expect(filesOf()).toEqual(files);
+      expect(await last.increment('x', 1)).toBe(1);
+      await last.kill('SIGTERM');
+      const upgraded = await startServer({ isBare: true, args });
+      expect((await importFrom(directory)).status).toBe(0);
+      expect((await upgraded.read('x')).value).toBe(101);
     },
   );
 

@@ -228,6 +228,7 @@ export const situations: Readonly<Record<ErrorCode, (() => Situation) | undefine
     change: withHeaders({ 'idempotency-key': 'order-18' }),
   }),
   too_many_nodes: refusing('too_many_nodes'),
+  too_many_visitors: refusing('too_many_visitors'),
   too_many_peers: () => ({
     store: usualStore(),
     cluster: async () => {

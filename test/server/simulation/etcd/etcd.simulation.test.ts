@@ -1,6 +1,6 @@
 /** Runs simulated servers on a simulated etcd under random faults, and checks that they stay correct. */
 import { expect, test } from 'vitest';
-import { shippedFrontEnd } from '../../../../src/server/simulation/etcd/host.ts';
+import { type CreateFrontEnd, shippedFrontEnd } from '../../../../src/server/simulation/etcd/host.ts';
 import { drawEtcdOptions, etcdFaults } from '../../../../src/server/simulation/etcd/options.ts';
 import { simulateEtcd } from '../../../../src/server/simulation/etcd/run.ts';
 import { namesOf } from '../../../../src/common/sim/faults/fault.ts';
@@ -27,6 +27,29 @@ test('simulated servers on etcd stay linearizable with all kinds of faults enabl
     const { problems } = await simulateEtcd(options, shippedFrontEnd);
     expect(problems.map((problem) => `seed ${seed}: ${problem}`)).toEqual([]);
   }
+});
+
+test('simulated servers refuse the same visitors at the limit, whether they have replayed the whole log or loaded a snapshot', async () => {
+  /** How each state that has reached the limit began. */
+  const origins = new Set<string>();
+  const firstPositions = new Map<object, number>();
+  const observed: CreateFrontEnd = (ports) =>
+    shippedFrontEnd({
+      ...ports,
+      onApplied(entry, state) {
+        if (!firstPositions.has(state)) firstPositions.set(state, state.place.position);
+        if (state.visitors.keptSize === state.limits.maxVisitors)
+          origins.add(firstPositions.get(state) === 1 ? 'log' : 'snapshot');
+        ports.onApplied(entry, state);
+      },
+    });
+  for (let seed = 1; seed <= 3; seed++) {
+    const options = { ...drawEtcdOptions(seed), nodeIds: ['n0', 'n1', 'n2', 'n3', 'n4'], rate: 40 };
+    const faults = new Set(['kill'] as const);
+    const { problems } = await simulateEtcd({ ...options, faults, nemesisIntervalMs: 10_000 }, observed);
+    expect(problems).toEqual([]);
+  }
+  expect([...origins].toSorted()).toEqual(['log', 'snapshot']);
 });
 
 test('the simulation is deterministic: the same seed gives the same results, and another seed gives different ones', async () => {

@@ -18,10 +18,10 @@ import { eachIsFound } from '../../../support/workbench/planted-bugs.ts';
 const firstSeeds = {
   'place-not-compared': 26,
   'cut-not-noticed': 16,
-  'restore-not-noticed': 265,
+  'restore-not-noticed': 2176,
   'keeps-token': 16,
   'serializable-reads': 13,
-  'unknown-is-refused': 16,
+  'unknown-is-refused': 45,
   'repeats-late': 725,
 };
 

@@ -293,11 +293,11 @@ describe('a data directory in log format 1, from an earlier version,', () => {
     expect((await SimDiskStore.begin(files)).value('likes')).toBe(3);
   });
 
-  test('gets a new segment in format 2 with the next increment, and keeps its counts', async () => {
+  test('gets a new segment in format 3 with the next increment, and keeps its counts', async () => {
     const files = await left('{"totals":{"likes":{"node-1":3}}}');
     const sim = await SimDiskStore.begin(files);
     expect(await sim.run(sim.add('likes'))).toBe(4);
-    expect(sim.files.bytes('counters-000002.log').toString()).toMatch(/^.{27}\{"segment":\{"format":2,/);
+    expect(sim.files.bytes('counters-000002.log').toString()).toMatch(/^.{27}\{"segment":\{"format":3,/);
     expect((await restarted(sim)).nodes('likes')).toEqual({ 'node-1': 4 });
   });
 });

@@ -1,16 +1,16 @@
 /** Tests the log's clock, by which idempotency records and visitors age. It only runs while the store can answer. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { HOUR_MS } from '../../../../src/common/runtime/clock.ts';
 import { below, pick, streams } from '../../../../src/common/sim/random.ts';
 import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
 import { encodeFrame } from '../../../../src/server/store/disk/frame.ts';
 import { encodeRecord, type LogRecord } from '../../../../src/server/store/disk/record.ts';
 import { replayLog } from '../../../../src/server/store/disk/replay.ts';
 import { packIntegers } from '../../../../src/server/store/packed-integers.ts';
-import { visitorHash, Visitors } from '../../../../src/server/store/visitors.ts';
+import { hourOf, visitorHash } from '../../../../src/server/store/visit-entry.ts';
 import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 import { SimDiskStore, type SimDiskStoreOptions, WINDOW_MS } from '../../../support/store/sim-disk-store.ts';
 
-const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const YEAR_MS = 365 * DAY_MS;
 
@@ -119,7 +119,7 @@ describe('a log whose times an earlier release took from the system clock', () =
   };
   const visitAt = (year: number): LogRecord => ({
     totals: totalsOf('ann'),
-    visitors: new Visitors({}).entryOf('ann', visitorHash('ann', 'ann'), inYear(year)),
+    groupedVisitors: `AA${visitorHash('ann', 'ann').slice(0, 8)}${hourOf(inYear(year)).toString(36).padStart(4, '0')}`,
   });
   const sendAll = async (sim: SimDiskStore): Promise<unknown[]> => [
     await sendKey(sim, 'a'),
@@ -144,6 +144,18 @@ describe('a log whose times an earlier release took from the system clock', () =
       async () => {},
     );
     expect((await replayed).latestMs).toBe(0);
+  });
+
+  test('forgets no visitor early after a truncation and a crash, although one visit lay far ahead of its clock', async () => {
+    const options = { limits, minLogBytes: 1000 };
+    const files = await directoryWith([visitAt(2027), { timeMs: inYear(2026) }]);
+    const sim = await SimDiskStore.begin(files, options);
+    const names = Array.from({ length: 100 }, (_, n) => `job ${n}`);
+    for (const name of names) await sendVisitor(sim, name);
+    await sim.pass(1000);
+    expect(files.names()).not.toContain(LOG);
+    const restarted = await SimDiskStore.begin(crashed(sim), options);
+    for (const name of [...names, 'ann']) expect(await sendVisitor(restarted, name)).toBe(1);
   });
 
   test.each<[string, LogRecord[]]>([

@@ -106,42 +106,32 @@ test('a visitor counts once in each window even if no other visitor comes in bet
   expect(await like(next, 'ann')).toEqual([5]);
 });
 
-test('at the limit on visitors, the oldest are forgotten, and stay forgotten after a restart', async () => {
-  const limits = { maxVisitors: 3 };
-  const sim = await begin({ limits });
-  for (const visitor of ['a', 'b', 'c', 'd', 'e']) {
-    await like(sim, visitor);
-    await sim.pass(3_600_000);
-  }
-  expect(sim.store.statistics.visitors).toBe(3);
-  const next = await restarted(sim, { limits });
-  expect(next.store.statistics.visitors).toBe(3);
-  for (const visitor of ['c', 'd', 'e']) expect(await like(next, visitor)).toEqual([5]);
-  expect(await like(next, 'a')).toEqual([6]);
+test('visitors that are still being written count toward the limit, so concurrent requests cannot exceed it', async () => {
+  const sim = await begin({ limits: { maxVisitors: 2 } });
+  const release = sim.files.hold('sync counters-000001.log');
+  const click = (once: string): Promise<unknown> => sim.addAll([{ key: 'likes', amount: 1, once }]);
+  const clicks = [click('ann')];
+  await sim.pass(5);
+  clicks.push(click('bob'), click('cat'), click('ann'));
+  release();
+  expect(await sim.run(Promise.all(clicks))).toEqual([[1], [2], 'too_many_visitors', [2]]);
 });
 
-test.each([
-  ['views/counting', 'likes/counting'],
-  ['counting/views', 'counting/likes'],
-  ['views', 'likes'],
-])(
-  'at the limit on visitors, the many visitors of %s do not evict the few visitors of %s, even across a restart',
-  async (views, likes) => {
-    const limits = { maxVisitors: 100 };
-    let sim = await begin({ limits, minLogBytes: 1000 });
-    for (let n = 0; n < 20; n++) await like(sim, `visitor ${n}`, likes);
-    for (let n = 0; n < 300; n++) {
-      await like(sim, `visitor ${n}`, views);
-      if (n === 150) sim = await restarted(sim, { limits, minLogBytes: 1000 });
+test('a backup has the visitors of the moment at which it began, so a later one counts on the restored server', async () => {
+  const sim = await begin({ limits: { maxCounters: Infinity } });
+  const increments = Array.from({ length: 10_000 }, (_, n) => ({ key: `${n}`, amount: 1, once: 'ann' }));
+  await sim.run(sim.addAll(increments));
+  async function* interrupted(): AsyncGenerator<Buffer> {
+    for await (const piece of sim.store.backup()) {
+      yield piece;
+      await sim.addAll([{ key: '0', amount: 1, once: 'bob' }]);
     }
-    expect(sim.store.statistics.visitors).toBe(100);
-    for (let n = 0; n < 20; n++) await like(sim, `visitor ${n}`, likes);
-    expect(sim.value(likes)).toBe(20);
-    // The most recent viewers are remembered too.
-    await like(sim, 'visitor 299', views);
-    expect(sim.value(views)).toBe(300);
-  },
-);
+  }
+  const copy = new MemoryFiles();
+  await sim.run(restoreBackup(interrupted(), copy));
+  const restored = await SimDiskStore.begin(copy, { clock: sim.clock });
+  expect([await like(restored, 'ann', '0'), await like(restored, 'bob', '0')]).toEqual([[1], [2]]);
+});
 
 test('visitors of many counters under a views prefix do not evict those of a likes counter, even after restarts or in a restored backup', async () => {
   const options = { limits: { maxVisitors: 100, viewsPrefixes: ['views/'] }, minLogBytes: 1000 };
@@ -160,9 +150,7 @@ test('visitors of many counters under a views prefix do not evict those of a lik
     await likeAgain();
   }
   expect(sim.files.names()).not.toContain('counters-000001.log');
-  expect(sim.store.statistics.visitors).toBe(100);
-  // The most recent viewers are remembered too.
-  expect(await like(sim, 'visitor 599', 'views/599')).toEqual([1]);
+  expect(sim.store.statistics.visitors).toBeLessThanOrEqual(100);
   const copy = new MemoryFiles();
   await sim.run(restoreBackup(sim.store.backup(), copy));
   sim = await SimDiskStore.begin(copy, { clock: sim.clock, ...options });

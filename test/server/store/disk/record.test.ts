@@ -100,8 +100,8 @@ test.each([
 });
 
 test('decoding a segment head in a newer format fails with a message that says to use a newer version', () => {
-  const encoded = '{"segment":{"format":3,"number":1,"file":"f","snapshots":[]}}';
+  const encoded = '{"segment":{"format":4,"number":1,"file":"f","snapshots":[]}}';
   expect(() => decodeRecord(Buffer.from(encoded))).toThrow(
-    'it has format 3, but this version only reads formats up to 2: use a newer version of g-counter',
+    'it has format 4, but this version only reads formats up to 3: use a newer version of g-counter',
   );
 });

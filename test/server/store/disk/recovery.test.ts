@@ -171,11 +171,11 @@ test('unrelated files in the data directory are ignored and left unchanged, even
 
 test('a directory in a newer format is refused with a message that says so, and is left unchanged', async () => {
   const files = new MemoryFiles();
-  files.put(OLDER, encodeFrame('{"segment":{"format":3,"number":1,"file":"f","snapshots":[]}}'));
+  files.put(OLDER, encodeFrame('{"segment":{"format":4,"number":1,"file":"f","snapshots":[]}}'));
   const contents = files.contents();
   expect(await look(files)).toEqual(
     new Error(
-      `${OLDER} cannot be read: it has format 3, but this version only reads formats up to 2: use a newer version of g-counter`,
+      `${OLDER} cannot be read: it has format 4, but this version only reads formats up to 3: use a newer version of g-counter`,
     ),
   );
   expect(files.contents()).toEqual(contents);

@@ -14,6 +14,7 @@ import {
   encodeRequest,
   limitsFrom,
   type Request,
+  FORMAT,
 } from '../../../../src/server/store/etcd/entry.ts';
 import { unavailable } from '../../../../src/server/store/etcd/errors.ts';
 import { LogState } from '../../../../src/server/store/etcd/log-state.ts';
@@ -43,7 +44,7 @@ const apply = (state: LogState, { lane, value }: Stored) =>
 
 function begin() {
   const clock = new VirtualClock();
-  const log = { state: new LogState(), hasReachedEnd: false };
+  const log = { state: new LogState(FORMAT), hasReachedEnd: false };
   const options = {
     clock,
     random: streams(1)('writer'),
@@ -58,7 +59,7 @@ function begin() {
   };
   /** Replaces the state with a snapshot that contains these entries. */
   const load = (...entries: readonly Stored[]): void => {
-    log.state = new LogState();
+    log.state = new LogState(FORMAT);
     for (const entry of entries) apply(log.state, entry);
     appender.onLoaded();
   };

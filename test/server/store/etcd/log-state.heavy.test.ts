@@ -1,11 +1,13 @@
 /** Tests the state that a server computes from the log in etcd, and its snapshots. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { HOUR_MS } from '../../../../src/common/runtime/clock.ts';
 import { ApiError } from '../../../../src/server/store/api-error.ts';
 import {
   decodeEntry,
   encodeEntry,
   encodeRequest,
+  FORMAT,
   limitsFrom,
   type Request,
 } from '../../../../src/server/store/etcd/entry.ts';
@@ -13,7 +15,6 @@ import { LogState, type Outcome } from '../../../../src/server/store/etcd/log-st
 import { withHashes } from '../../../../src/server/store/state-machine.ts';
 import { shownOf } from '../store-client.ts';
 
-const HOUR_MS = 3_600_000;
 const upTo = (max: number): fc.Arbitrary<number> => fc.integer({ min: 1, max });
 const maybe = <T>(some: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> =>
   fc.option(some, { nil: undefined, freq: 3 });
@@ -112,14 +113,14 @@ const shown = (outcome: Outcome): unknown =>
   outcome instanceof ApiError ? outcome.code : 'nodes' in outcome ? shownOf(outcome) : outcome;
 
 function loaded(pieces: Iterable<string>): LogState {
-  const state = new LogState();
+  const state = new LogState(FORMAT);
   for (const piece of pieces) state.load(piece);
   return state;
 }
 
 test('a state loaded from a snapshot gives the same results for later entries as the original, which applied them while the snapshot was written', () => {
   const property = fc.property(entries, entries, (before, after) => {
-    const running = new LogState();
+    const running = new LogState(FORMAT);
     for (const entry of before) apply(running, ...entry);
     const pieces = running.pieces();
     const first = pieces.next().value ?? '';
@@ -136,7 +137,7 @@ test('a state loaded from a snapshot gives the same results for later entries as
 });
 
 test("a snapshot keeps a client's done number, so a late copy is refused even after the record with that number has expired", () => {
-  const state = new LogState();
+  const state = new LogState(FORMAT);
   const add = (each: string): Request => ({
     type: 'increment',
     increments: [{ key: 'a', amount: 1 }],
@@ -149,19 +150,19 @@ test("a snapshot keeps a client's done number, so a late copy is refused even af
 });
 
 test('an entry whose writer had not seen an idempotency record cannot make that record expire', () => {
-  const state = new LogState();
+  const state = new LogState(FORMAT);
   const add: Request = {
     type: 'increment',
     increments: [{ key: 'a', amount: 1 }],
     idempotency: { id: 'key', fingerprint: '' },
   };
   apply(state, 0, [{ type: 'limits', limits: limitsFrom({ windowMs: 1000 }) }, add]);
-  state.apply(decodeEntry('[1,"idle",1,"",600000,0,0,[]]'), 0, 9, 0);
+  state.apply(decodeEntry('[2,"idle",1,"",600000,0,0,[]]'), 0, 9, 0);
   expect(state.answerTo(add)).toMatchObject({ values: [1] });
 });
 
 test('a visitor counts again after the window that the log has set', () => {
-  const state = new LogState();
+  const state = new LogState(FORMAT);
   const like: Request = {
     type: 'increment',
     increments: withHashes([{ key: 'a', amount: 1, once: 'ann' }]),
@@ -176,7 +177,7 @@ test('a visitor counts again after the window that the log has set', () => {
 });
 
 test('a server notices that the writer of an entry has computed other results, also for an earlier position', () => {
-  const state = new LogState();
+  const state = new LogState(FORMAT);
   apply(state, 0, []);
   const head = { writer: 'w', serial: 1, slot: '', timeMs: 0, position: 1, checksum: state.checksum };
   apply(state, 0, []);
@@ -192,7 +193,7 @@ test.each([
 ])(
   'a request that 0.2.0 has written with the id of a former record %s',
   (_, formerId, fingerprint, added) => {
-    const state = new LogState();
+    const state = new LogState(FORMAT);
     const increments = [{ key: 'a', amount: 1 }];
     apply(state, 0, [
       { type: 'records', records: [{ id: 'copied', fingerprint: 'f', values: '\x85\x01', nodeId: 'old' }] },
@@ -204,7 +205,7 @@ test.each([
 );
 
 test('a snapshot is split into pieces below 1 MiB, even within a counter that has many totals', () => {
-  const state = new LogState();
+  const state = new LogState(FORMAT);
   const parts = Array.from({ length: 3000 }, (_, n) => [`${'€'.repeat(80)}~${n}`, 1] as const);
   const totals = parts.map(([long]) => [long, 'node-1', 2] as const);
   apply(state, 0, [
@@ -218,13 +219,16 @@ test('a snapshot is split into pieces below 1 MiB, even within a counter that ha
 });
 
 // All versions that use this log format must compute these results. If the results change, so must the format number.
-test('a fixed log in format 1 yields the expected results, replica id and checksum', () => {
-  const state = new LogState();
+test.each([
+  [1, 'AAAAAAAAAA'],
+  [2, 'AAAAAAAAAAAB'],
+])('a fixed log in format %i yields the expected results, replica id and checksum', (format, hash) => {
+  const state = new LogState(format);
   const log = [
     '[1,"w",1,"node-1",0,0,0,[{"type":"limits","limits":{"maxCounters":3,"maxNodes":2,"windowMs":1000,"maxIdempotencyRecords":9,"onceWindowMs":9000,"maxVisitors":9,"viewsPrefixes":[]}}]]',
     '[1,"w",2,"node-1",5,1,0,[[["a"]],2,[["a",["b",5]],"key","f"],[[["b",1,"AAAAAAAAAA"]]],1,[[["b",4,null,3]]]]]',
     '[1,"v",1,"node-2",9,2,0,[[["a",["b",5]],"key","f"],{"type":"merge","key":"c","parts":[["",7],["x",2]]},[["c"]],[["d"]]]]',
-  ];
+  ].map((value) => value.replace('[1,', `[${format},`).replace('AAAAAAAAAA', hash));
   expect(
     log.flatMap((value, at) => state.apply(decodeEntry(value), 0, at + 2, value.length).map(shown)).slice(1),
   ).toMatchObject([

@@ -229,9 +229,9 @@ describe('a log entry', () => {
   test('a log entry in a newer format prevents a server from starting, even if it is marked as skipped', async () => {
     const site = new EtcdSite();
     await site.open();
-    site.put({ [`log/${SECOND}`]: '[2]', [`skip/${SECOND}`]: 'yes' });
+    site.put({ [`log/${SECOND}`]: '[3]', [`skip/${SECOND}`]: 'yes' });
     await expect(site.open()).rejects.toThrow(
-      'it has format 2, but this server only supports format 1: upgrade the server',
+      'it has format 3, but this server only supports formats up to 2: upgrade the server',
     );
   });
 
@@ -245,7 +245,7 @@ describe('a log entry', () => {
   test('a log entry whose checksum shows that its writer computed different results stops a running server, but only makes a starting server warn', async () => {
     const site = new EtcdSite();
     const { said } = await site.open();
-    site.put({ [`log/${SECOND}`]: '[1,"w",1,"node-9",0,1,12345,[[["likes"]]]]' });
+    site.put({ [`log/${SECOND}`]: '[2,"w",1,"node-9",0,1,12345,[[["likes"]]]]' });
     await site.pass(200);
     expect(said.at(-1)).toMatch(/^stopped: node-9, which wrote .* different results .*: restart all servers/);
     const again = await site.open();

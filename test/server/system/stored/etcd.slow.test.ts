@@ -38,34 +38,46 @@ async function storeOf(fixture: string): Promise<string[]> {
 }
 
 describe.skipIf(!hasEtcd)(`on etcd${etcdSuffix}`, () => {
-  test.each(['etcd-ee53c80', 'etcd-0.2.0-migrated', 'etcd-0.2.0', 'etcd-1.1.25', 'etcd-3.0.0'])(
-    'the store %s opens with all its totals, and no retry counts again',
-    async (fixture) => expectWhole(fixture, await storeOf(fixture)),
+  test.each([
+    'etcd-ee53c80',
+    'etcd-0.2.0-migrated',
+    'etcd-0.2.0',
+    'etcd-1.1.25',
+    'etcd-3.0.0',
+    'etcd-4.1.0',
+    'etcd-4.1.0-snapshot',
+  ])('the store %s opens with all its totals, and no retry counts again', async (fixture) =>
+    expectWhole(fixture, await storeOf(fixture)),
   );
 
   test.each(['etcd-0.2.0', 'etcd-1.1.25', 'etcd-3.0.0'])(
     'a data directory that was imported into the store %s does not count again if it is imported again',
     async (fixture) => {
       const store = await storeOf(fixture);
+      const server = await serve(store);
       const args = ['import', '--from', copyOf(`${fixture}/imported`), ...store];
       expect(await run('bin/g-counter-server', args)).toMatchObject({ status: 0 });
-      expect(await countersOf(await serve(store))).toEqual(expectedCounters(fixture));
+      expect(await countersOf(server)).toEqual(expectedCounters(fixture));
     },
   );
 
   test('import refuses an earlier copy of the directory that was imported into the store etcd-3.0.0', async () => {
     const store = await storeOf('etcd-3.0.0');
+    const server = await serve(store);
     const args = ['import', '--from', copyOf('etcd-3.0.0/earlier-copy'), ...store];
     expect(await run('bin/g-counter-server', args)).toMatchObject({
       status: 1,
       stderr: expect.stringContaining('another copy of this directory has been imported'),
     });
-    expect(await countersOf(await serve(store))).toEqual(expectedCounters('etcd-3.0.0'));
+    expect(await countersOf(server)).toEqual(expectedCounters('etcd-3.0.0'));
   });
 
-  test('export prints all totals of a store in the old layout that no server has migrated', async () => {
-    const { stdout } = await run('bin/g-counter-server', ['export', ...(await storeOf('etcd-ee53c80'))]);
-    const totals = expectedCounters('etcd-ee53c80').map(({ key, nodes }) => [key, Object.fromEntries(nodes)]);
-    expect(parseJson(stdout)).toEqual(Object.fromEntries(totals));
-  });
+  test.each(['etcd-ee53c80', 'etcd-4.1.0', 'etcd-4.1.0-snapshot'])(
+    'export prints all totals of the store %s, on which no server of this version has started',
+    async (fixture) => {
+      const { stdout } = await run('bin/g-counter-server', ['export', ...(await storeOf(fixture))]);
+      const totals = expectedCounters(fixture).map(({ key, nodes }) => [key, Object.fromEntries(nodes)]);
+      expect(parseJson(stdout)).toEqual(Object.fromEntries(totals));
+    },
+  );
 });

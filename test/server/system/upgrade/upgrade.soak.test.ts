@@ -42,6 +42,21 @@ test.skipIf(!hasLastRelease)(
   },
 );
 
+test.skipIf(!hasLastRelease)(
+  `the last release refuses a data directory on which the current server has started, instead of losing its visitors${lastReleaseSuffix}`,
+  async () => {
+    const last = await startServer(serverOf('last'));
+    await last.kill('SIGTERM');
+    const current = await last.restart({});
+    await current.post('/counter/incr/likes', { once: 'ann' });
+    await current.kill('SIGKILL');
+    expect(await current.again(serverOf('last')).exit).toMatchObject({
+      status: 1,
+      stderr: expect.stringContaining('use a newer version'),
+    });
+  },
+);
+
 describe.skipIf(!hasLastRelease)(
   `data that the last release wrote while it was repeatedly killed under load${lastReleaseSuffix}`,
   () => {
