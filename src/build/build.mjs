@@ -51,6 +51,7 @@ const TEST_PROGRAMS = {
   'test/bench/durable': 'test/bench/durable.ts',
   'test/bench/hostile': 'test/bench/hostile.ts',
   'test/bench/backup': 'test/bench/backup.ts',
+  'test/bench/visitors': 'test/bench/visitors.ts',
   'test/bench/import': 'test/bench/import.ts',
   'test/bench/moved': 'test/bench/moved.ts',
   'test/bench/log': 'test/bench/long-log.ts',

@@ -79,12 +79,11 @@ const run = ({ pids, increment }: Contender, atOnce: number, durationMs: number)
   closedLoop({ atOnce, durationMs, pids, request: (n) => increment(KEYS[n % KEYS.length] ?? '') });
 
 /**
- * Starts servers of a version, and returns contenders for the client of that version: without `once`, with `once`, and
- * with `once` at a server that forgets a visitor for each new one.
+ * Starts servers of a version, and returns contenders for the client of that version: without `once`, and with `once`.
  */
 async function openVersion(version: Version): Promise<readonly Contender[]> {
-  async function open(name: string, hasOnce: boolean, ...args: string[]): Promise<Contender> {
-    const server = await startServer({ ...serverOf(version), args });
+  async function open(name: string, hasOnce: boolean): Promise<Contender> {
+    const server = await startServer({ ...serverOf(version), args: ['--max-visitors', '10000000'] });
     const endpoints = `http://127.0.0.1:${server.port}`;
     const client = new (version === 'last' ? lastClient() : CounterClient)({ endpoints });
     atEnd(() => client.close());
@@ -95,11 +94,7 @@ async function openVersion(version: Version): Promise<readonly Contender[]> {
       increment: (key) => client.increment(key, 1, hasOnce ? { once: `${visitors++}` } : {}),
     };
   }
-  return [
-    await open('plain', false),
-    await open('once', true, '--max-visitors', '10000000'),
-    await open('once at the limit', true, '--max-visitors', '100'),
-  ];
+  return [await open('plain', false), await open('once', true)];
 }
 
 async function compareAt(atOnce: number, contenders: readonly Contender[]): Promise<void> {
@@ -113,7 +108,7 @@ async function compareAt(atOnce: number, contenders: readonly Contender[]): Prom
 
 async function compareWithLastRelease(): Promise<void> {
   const versions = [await openVersion('current'), await openVersion('last')];
-  for (const kind of [0, 1, 2]) {
+  for (const kind of [0, 1]) {
     const contenders = versions.flatMap((each) => each[kind] ?? []);
     for (const atOnce of RELEASE_AT_ONCE) await compareAt(atOnce, contenders);
   }

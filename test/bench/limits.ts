@@ -97,10 +97,10 @@ async function cost(): Promise<void> {
     await beside(`  while ${what} expire`, expiring, request);
   }
   const visited = await startServer();
-  await send(visited, 1100, visits);
+  await send(visited, 9000, visits);
   // Restarts the server, because V8 has optimized its code for the long requests that have filled it.
   await visited.kill('SIGTERM');
-  await beside('  at --max-visitors, on 10,000 counters', await visited.restart(), visit);
+  await beside('  at 90% of --max-visitors, on 10,000 counters', await visited.restart(), visit);
   const crowded = await startServer();
   await fill(crowded, 2_000_000);
   await crowded.kill('SIGTERM');
@@ -209,7 +209,7 @@ async function memory(): Promise<void> {
   show('most memory with 2,000,000 counters of three totals');
   await fill(server, 2_000_000);
   show('  after an increment of each');
-  await send(server, 1000, () =>
+  await send(server, 10_000, () =>
     post('/counters/incr', {
       increments: Array.from({ length: 1000 }, () => ({
         key: `key-${serial % 10_000}`,

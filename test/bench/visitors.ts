@@ -1,0 +1,152 @@
+/**
+ * Measures what remembering visitors costs, on a disk and on etcd:
+ *
+ * - `npm run bench -- visitors rate [ROUNDS]` compares each kind of increment with the last release.
+ * - `npm run bench -- visitors scale [VISITORS]` fills a server, restarts it, and lets all its visitors expire at once.
+ */
+import { appendFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pass } from 'node:timers/promises';
+import { HOUR_MS } from '../../src/common/runtime/clock.ts';
+import { encodeFrame } from '../../src/server/store/disk/frame.ts';
+import { encodeRecord } from '../../src/server/store/disk/record.ts';
+import { EtcdCluster, hasEtcd } from '../support/etcd/etcd-cluster.ts';
+import { Connection, requestText } from '../support/http/connection.ts';
+import { serverOf } from '../support/process/last-release.ts';
+import { endAll, finish, run, temporaryDirectory } from '../support/process/program.ts';
+import { type ServerProcess, startServer } from '../support/process/server-process.ts';
+import { anyAmong, batch, load, megabytes, metric } from './counters.ts';
+import { inTurns, medians, print, ratio, round } from './measure.ts';
+
+const BATCH = 1000;
+const ROUND_MS = 500;
+const STORES = hasEtcd ? (['disk', 'etcd'] as const) : (['disk'] as const);
+type StoreKind = (typeof STORES)[number];
+
+let serial = 0;
+const post = (increments: readonly object[], headers = {}): string =>
+  requestText('POST', '/counters/incr', headers, JSON.stringify({ increments }));
+const visit = (): object => ({ key: `key-${serial % 1000}`, once: `job-${serial++}` });
+const visits = (): string => post(Array.from({ length: BATCH }, visit));
+
+/** Returns the settings of a server on a new store. */
+async function settingsFor(store: StoreKind, ...more: readonly string[]) {
+  const where =
+    store === 'disk'
+      ? ['--data-dir', temporaryDirectory()]
+      : ['--store', `etcd://${(await EtcdCluster.start(1)).endpoint}/bench`];
+  return { isBare: true, args: ['--port', '0', ...where, ...more] };
+}
+
+const KINDS: readonly (readonly [name: string, connections: readonly number[], (n: number) => string])[] = [
+  ['batches with once', [2], visits],
+  ['plain batches', [2], () => batch(0, BATCH)],
+  ['one with once', [1, 64], () => post([visit()])],
+  ['one with a key', [1, 64], () => post([{ key: 'a' }], { 'idempotency-key': `order-${serial++}` })],
+  ['one plain', [1, 64], anyAmong(1000)],
+  ['a view with once', [1, 64], () => requestText('GET', `/views/views%2Fa.svg?once=${serial++}`)],
+];
+
+async function compareRates(store: StoreKind, rounds: number): Promise<void> {
+  for (const [name, concurrencies, request] of KINDS) {
+    const servers: ServerProcess[] = [];
+    for (const version of ['current', 'last'] as const) {
+      const settings = await settingsFor(store, '--count-views', 'views/');
+      servers.push(await startServer({ ...settings, ...serverOf(version) }));
+    }
+    for (const connections of concurrencies) {
+      const measures = servers.map((server) => () => load(server, connections, ROUND_MS, request));
+      await inTurns(4, measures);
+      const [current = [], last = []] = await inTurns(rounds, measures);
+      const figure = `${round(medians(current).perSecond)}/s, ${ratio(current, last).toFixed(2)} of the last release`;
+      print(`${store}: ${name}, ${connections} at once`, figure);
+    }
+    await endAll();
+  }
+}
+
+/** Adds visitors in batches over two connections. */
+async function fill({ port }: ServerProcess, visitors: number): Promise<void> {
+  let left = visitors / BATCH;
+  const drive = async (): Promise<void> => {
+    const connection = await Connection.open(port);
+    while (left-- > 0) {
+      const { status, body } = await connection.ask(visits());
+      if (status !== 200) throw new Error(`status ${status}: ${body}`);
+    }
+    connection.close();
+  };
+  await Promise.all([drive(), drive()]);
+}
+
+/** Prints how long `work` takes, and the longest wait of another client that keeps incrementing meanwhile. */
+async function probing(what: string, server: ServerProcess, work: Promise<unknown>): Promise<void> {
+  const startMs = performance.now();
+  const isOver = work.then(() => true);
+  let longestMs = 0;
+  do {
+    const askedMs = performance.now();
+    await server.increment('probe');
+    longestMs = Math.max(longestMs, performance.now() - askedMs);
+  } while (!(await Promise.race([isOver, pass(20, false)])));
+  const figures = `${round(performance.now() - startMs)} ms, longest wait ${round(longestMs)} ms`;
+  print(what, `${figures}, at most ${round(megabytes(server, 'VmHWM'))} MB`);
+}
+
+/** With `--once-days 1`, the visitors of the first hour expire at this time on the log's clock. */
+const EXPIRY_MS = 25 * HOUR_MS;
+/** How long the restarted server on a disk runs before its visitors expire. */
+const GRACE_MS = 5000;
+/** Lets the clock of a server jump ahead at SIGUSR2. A server on a disk would take that for a pause, and ignore it. */
+const JUMP = `let ahead = 0; const now = performance.now.bind(performance);
+  performance.now = () => now() + ahead; process.on('SIGUSR2', () => (ahead = ${EXPIRY_MS}));`;
+
+/** Sets the clock of a stopped server's log to just before the expiry. */
+function ageLog(directory: string, names: readonly string[]): void {
+  const newest =
+    names
+      .filter((name) => name.endsWith('.log'))
+      .toSorted()
+      .at(-1) ?? '';
+  appendFileSync(join(directory, newest), encodeFrame(encodeRecord({ timeMs: EXPIRY_MS - GRACE_MS })));
+}
+
+async function measureScale(store: StoreKind, visitors: number): Promise<void> {
+  const dataDir = temporaryDirectory();
+  const flags = ['--max-visitors', String(visitors), '--once-days', '1'];
+  const env = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(JUMP)}` };
+  const settings =
+    store === 'disk' ? { dataDir, args: flags } : { ...(await settingsFor(store, ...flags)), env };
+  const first = await startServer(settings);
+  const emptyMb = megabytes(first, 'VmRSS');
+  await probing(`${store}: adding ${round(visitors)} visitors`, first, fill(first, visitors));
+  if (store === 'disk') {
+    const url = `http://127.0.0.1:${first.port}/backup`;
+    await probing('  a backup', first, run('curl', ['-sf', '-o', '/dev/null', url]));
+  }
+  const stopMs = performance.now();
+  await first.kill('SIGTERM');
+  print('  a stop', `${round(performance.now() - stopMs)} ms`);
+  if (store === 'disk') ageLog(dataDir, first.files());
+
+  const second = await first.restart();
+  const bytes = ((megabytes(second, 'VmRSS') - emptyMb) * 1_024_000) / visitors;
+  print('  a start', `${round(second.startMs)} ms, ${bytes.toFixed(1)} bytes for each visitor`);
+  if ((await metric(second, 'visitors')) !== visitors) throw new Error('the restart has lost visitors');
+  const expire = async (): Promise<void> => {
+    if (store === 'etcd') second.signal('SIGUSR2');
+    while ((await metric(second, 'visitors')) > 0) await pass(100);
+    await fill(second, visitors / 10);
+  };
+  await probing('  all expire, and a tenth as many arrive', second, expire());
+  await endAll();
+}
+
+async function main(part = 'rate', size?: string): Promise<void> {
+  for (const store of STORES) {
+    if (part === 'rate') await compareRates(store, Number(size ?? 15));
+    else await measureScale(store, Number(size ?? 10_000_000));
+  }
+}
+
+void finish(main(...process.argv.slice(2)));
