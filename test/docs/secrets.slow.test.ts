@@ -120,7 +120,7 @@ test('a server does not start with the example of restricted tokens until its se
   const file = join(temporaryDirectory(), 'tokens');
   writeFileSync(file, RESTRICTED);
   const { status, stderr } = await unserved(['--tokens-file', file], { TOKEN });
-  expect([status, stderr]).toEqual([2, expect.stringContaining('line 6: expected TOKEN')]);
+  expect([status, stderr]).toEqual([2, expect.stringContaining('line 7: expected TOKEN')]);
 });
 
 const MANUAL_BLOCKS = [...documents.values()].flatMap((text) =>
@@ -173,4 +173,9 @@ test('the commands for Prometheus fail without changing the file of tokens if op
   expect(await pasteWith('false')).toMatchObject({ status: 1 });
   expect(await pasteWith(`echo ${TOKEN}`)).toMatchObject({ status: 0 });
   expect(readFileSync(join(cwd, 'tokens'), 'utf8')).toBe(`blog read likes/\n\n${TOKEN} read\n`);
+});
+
+test('no block of the manual lets the public token increment a prefix, or add more than 1', () => {
+  const actions = MANUAL_BLOCKS.flatMap((block) => block.match(/(?<=8c3f6a0d9b )increment\S*/g) ?? []);
+  expect(new Set(actions)).toEqual(new Set(['increment-key:1']));
 });
