@@ -28,6 +28,7 @@ interface Loaded {
 
 type Place = Pick<Counter, 'key' | 'value'>;
 
+const section = byId('unlocked', HTMLElement);
 const table = byId('counters', HTMLTableElement);
 const emptyHint = byId('empty', HTMLElement);
 const extent = byId('shown', HTMLElement);
@@ -90,6 +91,17 @@ export class CounterList {
     this.interrupt();
   }
 
+  /**
+   * Drops all rows, because the next token may not be allowed to see them. Their space stays until the server has
+   * answered that token, so that the page can return to its scroll position.
+   */
+  forget(): void {
+    section.style.minHeight = `${section.offsetHeight}px`;
+    this.#held?.clear();
+    this.#clear();
+    this.#showStatus();
+  }
+
   showMore(): void {
     // The button is hidden only in the frame after a change, so a click can arrive when there is no more to show.
     if (!this.#canShowMore) return;
@@ -122,6 +134,7 @@ export class CounterList {
       // Outdated rows are better than none, but not if the token may not list them.
       if (this.isForbidden) this.#clear();
     }
+    if (codeOf(this.#failure) !== 'unauthorized') section.style.minHeight = '';
     const held = this.#held;
     this.#held = undefined;
     for (const counter of held.values()) this.change(counter);

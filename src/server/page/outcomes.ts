@@ -2,11 +2,12 @@
  * Sends an increment, and says in a line of its own what has become of it.
  *
  * The line says that the increment is under way, and then whether it was added. That result stays until the user fills in
- * the form and submits it again.
+ * the form and submits it again, or until the page becomes locked.
  *
  * If the page does not learn the outcome, the increment may or may not have been counted. The user must not miss that,
  * so the line moves to a notice, which stays until the user dismisses it.
  */
+import { codeOf } from './api-error.ts';
 import { increment } from './api.ts';
 import { byId, find } from './dom.ts';
 import { formatCount } from './format.ts';
@@ -49,6 +50,14 @@ export function clearResults(): void {
   for (const result of outcomes.querySelectorAll('p:not(.pending)')) result.remove();
 }
 
+/**
+ * Like `clearResults`, but also keeps the refusals for lack of a valid token. Such a refusal arrives at about the same
+ * time as the lock, so the user would never learn that the increment has not counted.
+ */
+export function clearResultsForLock(): void {
+  for (const result of outcomes.querySelectorAll('p:not(.pending, .unauthorized)')) result.remove();
+}
+
 /** Says, above the earlier results, that Add has done nothing. */
 export function reportEmptyForm(): void {
   // The line is a new element each time, so that a screen reader announces it again.
@@ -76,6 +85,7 @@ export async function addAndReport({ key, amount }: Increment): Promise<Outcome>
   } catch (error) {
     if (provesRefusal(error)) {
       say('error', 'Did not add ', `, because ${reasonOf(error, amount)}.`);
+      line.classList.toggle('unauthorized', codeOf(error) === 'unauthorized');
       return 'refused';
     }
     say('error', 'May or may not have added ', '. Look at the counter before you add again.');

@@ -11,9 +11,10 @@ import { setUpDock } from './dock.ts';
 import { byId } from './dom.ts';
 import { refreshHealth, showState } from './health.ts';
 import { CounterList } from './list.ts';
-import { arePeersRefused, refreshPeers } from './peers.ts';
+import { clearResultsForLock } from './outcomes.ts';
+import { arePeersRefused, hidePeers, refreshPeers } from './peers.ts';
 import { setUpTokenForm } from './token-form.ts';
-import { onTokenState, type TokenState, tokenState } from './token.ts';
+import { onLock, onTokenState, type TokenState, tokenState } from './token.ts';
 import { urlOf } from './urls.ts';
 import { CounterWatch } from './watch.ts';
 
@@ -40,7 +41,12 @@ setUpAddForm(showOwnChange);
 setUpDock();
 prefix.addEventListener('input', () => select(TYPING_MS));
 order.addEventListener('change', () => select(0));
+// The list measures its height before the token's form hides it, and that form notes the list's position before the
+// peers disappear.
+onLock(() => list.forget());
 setUpTokenForm();
+onLock(hidePeers);
+onLock(clearResultsForLock);
 onTokenState(followToken);
 document.addEventListener('submit', (event) => event.preventDefault());
 document.addEventListener('visibilitychange', followVisibility);

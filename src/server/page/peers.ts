@@ -29,6 +29,12 @@ const list = find(table, 'tbody', HTMLTableSectionElement);
 
 export const arePeersRefused = (): boolean => section.hidden === true;
 
+/** Hides the section until a later poll succeeds. Polls that are under way are ignored. */
+export function hidePeers(): void {
+  lastShown = ++lastStarted;
+  section.hidden = true;
+}
+
 /**
  * Loads and shows the server's peers, or the slots if it runs on etcd. Never rejects: an error is shown on the page.
  */

@@ -6,6 +6,7 @@
  * was sent, and an outdated report is ignored. The token is stored until the tab is closed. If the browser blocks the
  * storage, the token lasts until a reload. This module does not use the DOM.
  */
+import { pagePath } from './urls.ts';
 
 export interface TokenState {
   /** The token that the user has entered, or `''` if there is none. */
@@ -30,6 +31,12 @@ const SENDABLE = /^[\x20-\x7e]{1,16000}$/;
  */
 const WRONG_TOKEN = 'not a valid token';
 
+/**
+ * The name under which the token is stored. Behind a proxy, the page shares its storage with the rest of the site, which
+ * can have a login of its own, and other servers at other paths.
+ */
+const STORAGE_KEY = `g-counter-server-token:${pagePath()}`;
+
 const listeners: Listener[] = [];
 let state: TokenState = {
   ...unchecked(storedToken()),
@@ -43,6 +50,13 @@ export const tokenState = (): TokenState => state;
 /** Calls `listener` after every update of the state, including an update that changes nothing. */
 export function onTokenState(listener: Listener): void {
   listeners.push(listener);
+}
+
+/** Calls `listener` whenever the page becomes locked. */
+export function onLock(listener: () => void): void {
+  onTokenState(({ isLocked }, previous) => {
+    if (isLocked && !previous.isLocked) listener();
+  });
 }
 
 export const authorization = ({ token }: TokenState): Record<string, string> =>
@@ -96,7 +110,7 @@ export function reportRefused(sent: TokenState, consequence: { isLocked?: true; 
 /** Returns `''` if no token is stored, or if the browser blocks the storage. */
 function storedToken(): string {
   try {
-    return sessionStorage.getItem('token') ?? '';
+    return sessionStorage.getItem(STORAGE_KEY) ?? '';
   } catch {
     return '';
   }
@@ -105,8 +119,8 @@ function storedToken(): string {
 function storeToken(token: string): void {
   try {
     // The earlier token is removed first, so that a reload does not bring it back if the storage is full.
-    sessionStorage.removeItem('token');
-    sessionStorage.setItem('token', token);
+    sessionStorage.removeItem(STORAGE_KEY);
+    sessionStorage.setItem(STORAGE_KEY, token);
   } catch {
     // The page only reads the storage when it loads, so the token still works until then.
   }

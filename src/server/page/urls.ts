@@ -5,6 +5,8 @@
  * not end with a slash.
  */
 
+/** Returns the path of the page, with a slash at its end. */
+export const pagePath = (): string => location.pathname.replace(/\/?$/, '/');
+
 /** Returns the absolute URL of a route. Pass the route without a leading slash, such as `counters/incr`. */
-export const urlOf = (route: string): string =>
-  `${location.origin}${location.pathname.replace(/\/?$/, '/')}${route}`;
+export const urlOf = (route: string): string => `${location.origin}${pagePath()}${route}`;

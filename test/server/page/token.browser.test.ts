@@ -33,6 +33,7 @@ const KEYS = ['likes/tea', 'orders/tea'];
 const NOT_ACCEPTED = 'The server did not accept the token.';
 const NOT_ADDED = 'Did not add 1 to “likes/tea”, because the server required a valid token.';
 const NOT_LISTED = 'This token may not list these keys. Filter by a prefix that it may read, if it has one,';
+const STORAGE_KEY = 'g-counter-server-token:/';
 const FULL_STORAGE = `Storage.prototype.setItem = () => { throw new Error('full'); }`;
 
 const bearer = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
@@ -137,7 +138,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
       ['public', ['--public']],
     ])('if a %s server only gets the token after the user has entered it', async (_, args) => {
       const { page, rotate } = await open(args);
-      await page.evaluate(`sessionStorage.setItem('token', '${NEXT_TOKEN}')`);
+      await page.evaluate(`sessionStorage.setItem('${STORAGE_KEY}', '${NEXT_TOKEN}')`);
       await page.reload();
       await page.getByText(NOT_ACCEPTED).waitFor();
       await rotate();
@@ -264,9 +265,51 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     await expectWorking(page);
   });
 
+  test('that the server has revoked leaves no rows, results or peers on the page while the next token is checked', async () => {
+    const { page, rotate } = await open();
+    await enter(page, TOKEN);
+    await addToListed(page, 'likes/tea');
+    await page.getByText('Added 1 to “likes/tea”.').waitFor();
+    await page.getByText('no peers').waitFor();
+    await holdResponses(page, '**/discovery');
+    await rotate();
+    await page.getByText(NOT_ACCEPTED).waitFor();
+    expect(await page.locator('body').innerText()).not.toMatch(/\/tea|peers/);
+    await holdResponses(page, LISTS);
+    await enter(page, RESTRICTED);
+    await page.locator('#add-form').waitFor();
+    expect([await page.locator('.key').count(), await outcomesOf(page)]).toEqual([0, []]);
+  });
+
+  test("is kept apart from the site's own login, and from the token of a server at another path", async () => {
+    const { server, page } = await open();
+    const origin = `http://127.0.0.1:${server.port}`;
+    const sent = new Set<string | undefined>();
+    // This stands in for a proxy that serves the server at two paths of a site.
+    await page.route(/\/(?:count|other)(?:\/|$)/, (route) => {
+      sent.add(route.request().headers()['authorization']);
+      return route.continue({
+        url: route
+          .request()
+          .url()
+          .replace(/\/(?:count|other)(?:\/|$)/, '/'),
+      });
+    });
+    await page.evaluate(`sessionStorage.setItem('token', 'login-of-the-site')`);
+    await page.goto(`${origin}/count/`);
+    await enter(page, TOKEN);
+    await expectWorking(page);
+    await page.goto(`${origin}/count`);
+    await expectWorking(page);
+    expect(sent).toEqual(new Set([undefined, `Bearer ${TOKEN}`]));
+    await page.goto(`${origin}/other/`);
+    await page.getByText('This server requires a token.').waitFor();
+    expect(await page.evaluate(`sessionStorage.getItem('token')`)).toBe('login-of-the-site');
+  });
+
   test('that is replaced during an increment does not make the retry count again', async () => {
     const { page, valueOf } = await open(['--public']);
-    await page.evaluate(`sessionStorage.setItem('token', '${RESTRICTED}')`);
+    await page.evaluate(`sessionStorage.setItem('${STORAGE_KEY}', '${RESTRICTED}')`);
     await page.reload();
     await page.clock.pauseAt(Date.now() + 60_000);
     await page.route(
@@ -286,11 +329,11 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
   test('is optional on a public server, where Cancel drops a wrong token', async () => {
     const { page } = await open(['--public']);
     await expectWorking(page);
-    await page.evaluate(`sessionStorage.setItem('token', 'the-wrong-token')`);
+    await page.evaluate(`sessionStorage.setItem('${STORAGE_KEY}', 'the-wrong-token')`);
     await page.reload();
     await page.getByRole('button', { name: 'Cancel' }).click();
     await expectWorking(page);
-    expect(await page.evaluate(`sessionStorage.getItem('token')`)).toBe('');
+    expect(await page.evaluate(`sessionStorage.getItem('${STORAGE_KEY}')`)).toBe('');
   });
 
   test.each([
@@ -333,7 +376,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     const server = await startServer();
     for (const key of KEYS) await server.increment(key);
     const page = await openPage(browser, server);
-    await page.evaluate(`sessionStorage.setItem('token', 'of-an-earlier-server')`);
+    await page.evaluate(`sessionStorage.setItem('${STORAGE_KEY}', 'of-an-earlier-server')`);
     const checked = page.waitForResponse('**/counter/sync/*');
     await page.reload();
     await checked;
@@ -412,7 +455,7 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     ['public', ['--public']],
   ])('that worked on a %s server comes back if the user cancels after a typing error', async (_, args) => {
     const { page, valueOf } = await open(args);
-    await page.evaluate(`sessionStorage.setItem('token', '${TOKEN}')`);
+    await page.evaluate(`sessionStorage.setItem('${STORAGE_KEY}', '${TOKEN}')`);
     await page.reload();
     await addToListed(page, 'likes/tea');
     await settled(page);
