@@ -1,10 +1,13 @@
 /** Runs `g-counter-server health`, which asks a server whether it accepts increments. */
 import { readFileSync } from 'node:fs';
-import { stdout } from 'node:process';
-import type { Environment } from '../../common/cli/settings.ts';
+import { stderr, stdout } from 'node:process';
+import type { Environment, Settings } from '../../common/cli/settings.ts';
+import { asError } from '../../common/runtime/error.ts';
+import { wrap } from '../../common/runtime/fold.ts';
 import { askHealth } from '../http/ask-health.ts';
 import { serverFlags, serverSettingsFrom } from './server-options.ts';
 import { tlsFlags } from './tls-files.ts';
+import { urlFlags } from './url-command.ts';
 
 const healthHelp = `Usage: g-counter-server health [options of the server]
 
@@ -12,7 +15,10 @@ Requests /health from the server on this machine and prints the response. Exits
 with 0 if the server accepts increments, and with 1 otherwise.
 
 Pass the same --port, --host and --tls-cert as to the server. In a container,
-you can omit them: the default is the options that the container started with.`;
+you can omit them: the default is the options that the container started with.
+
+A private server only says why it is unhealthy if it gets a token, from
+--token-file, TOKEN_FILE or TOKEN. The exit status does not depend on the token.`;
 
 /**
  * Prints the local server's health and sets the exit status. Rejects if the server does not respond or a flag is
@@ -26,9 +32,37 @@ export async function showHealth(args: string[], environment: Environment): Prom
   const settings = serverSettingsFrom(args.length === 0 ? argumentsOfContainer() : args, environment);
   const { port, host } = serverFlags;
   const options = settings.valuesOf({ port, host, tlsCert: tlsFlags.tlsCert });
-  const { isOk, body } = await askHealth({ ...options, isTls: options.tlsCert !== undefined });
+  const { token, obstacle } = tokenFrom(settings, args.length > 0);
+  const { isOk, body } = await askHealth({ ...options, isTls: options.tlsCert !== undefined }, token);
   stdout.write(`${body}\n`);
+  if (!isOk && obstacle !== undefined) {
+    const warning = `g-counter-server: no token was sent, so the response may lack its reason: ${obstacle}`;
+    stderr.write(`${wrap(warning).join('\n')}\n`);
+  }
   process.exitCode = isOk ? 0 : 1;
+}
+
+/**
+ * Returns the configured token, or the obstacle to reading it. This never throws, because a probe that may not read the
+ * token's file must not report a healthy server as unhealthy.
+ *
+ * A pipe in the server's settings is not read. The server has emptied it, so the command would wait forever, or take
+ * the secret that is meant for the server's next start. Only a descriptor on the command's own command line, as in
+ * `--token-file <(pass show counter)`, is certain to be meant for this process.
+ */
+function tokenFrom(
+  settings: Settings,
+  isOwnCommandLine: boolean,
+): { readonly token?: string | undefined; readonly obstacle?: string } {
+  try {
+    const [file] = settings.sourcesOf([urlFlags.token]).files;
+    const isOwnPipe = isOwnCommandLine && file?.name === '--token-file' && file.kind === 'descriptor';
+    if (file !== undefined && file.kind !== 'file' && !isOwnPipe)
+      return { obstacle: `${file.place} is a pipe, which only the server reads` };
+    return settings.valuesOf({ token: urlFlags.token });
+  } catch (error) {
+    return { obstacle: asError(error).message };
+  }
 }
 
 /**

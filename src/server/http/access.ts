@@ -184,6 +184,18 @@ export function checkReadAll(grant: Grant, prefix: string): void {
   checkReader(grant, (permission) => permission.isPrefix && permits(permission, prefix), `reading ${name}`);
 }
 
+/** Whether a request would be admitted to a route with the access level `read-all`, such as `/metrics`. */
+export function mayReadAll(access: Access, request: IncomingMessage, query: string): boolean {
+  try {
+    checkNotForwarded(access, request);
+    checkReadAll(readGrantOf(access, request, query), '');
+    return true;
+  } catch (error) {
+    if (error instanceof ApiError) return false;
+    throw error;
+  }
+}
+
 function checkReader(grant: Grant, isFor: (permission: Permission) => boolean, what: string): void {
   if (grant === 'everything' || grant.permissions.some((each) => each.action === 'read' && isFor(each)))
     return;

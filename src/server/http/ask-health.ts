@@ -13,15 +13,15 @@ interface ServerAddress {
 const LIMITS = { timeoutMs: 3000, maxBytes: 2 ** 20 };
 
 /** Requests `/health`. Resolves with the body and whether the status was 200, and rejects if there is no response. */
-export async function askHealth({
-  host,
-  port,
-  isTls,
-}: ServerAddress): Promise<{ isOk: boolean; body: string }> {
+export async function askHealth(
+  { host, port, isTls }: ServerAddress,
+  token: string | undefined,
+): Promise<{ isOk: boolean; body: string }> {
   // Do not verify the certificate. It is issued for the server's public name, not for the local address used here.
   const agent = isTls ? new TlsAgent({ rejectUnauthorized: false }) : new Agent();
+  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   try {
-    const { status, text } = await exchange({ host, port, path: '/health', agent }, '', LIMITS);
+    const { status, text } = await exchange({ host, port, path: '/health', headers, agent }, '', LIMITS);
     return { isOk: status === 200, body: text };
   } catch (error) {
     throw new Error(`the server does not respond: ${asError(error).message}`, { cause: error });

@@ -73,8 +73,9 @@ const tags: Readonly<Record<RouteDocs['tag'], string>> = {
   Server: 'Health, metrics, backups and other information about the server.',
 };
 
-const securityOf = ({ access }: Route): readonly Schema[] => {
-  if (access === undefined) return [];
+const securityOf = ({ access, name }: Route): readonly Schema[] => {
+  // `/health` needs no token, but a generated client has to send its token to get the field `reason`.
+  if (access === undefined && name !== 'health') return [];
   const isRestricted = access !== 'token' && access !== 'local';
   return [{ token: [] }, ...(isRestricted ? [{ tokenInQuery: [] }] : []), {}];
 };

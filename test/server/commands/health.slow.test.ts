@@ -1,11 +1,15 @@
-/** Tests `g-counter-server health`, which a container runs to find out whether its server accepts increments. */
-import { readFileSync } from 'node:fs';
-import { expect, test } from 'vitest';
+/**
+ * Tests `g-counter-server health`, which a container runs to find out whether its server accepts increments, and who
+ * learns from `/health` why it does not.
+ */
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { serverArgumentsIn } from '../../../src/server/commands/health.ts';
 import { until } from '../../support/eventually.ts';
-import { type Exit, run } from '../../support/process/program.ts';
+import { type Exit, minimalEnv, run, temporaryDirectory } from '../../support/process/program.ts';
 import { nobody } from '../../support/process/servers.ts';
-import { startServer } from '../../support/process/server-process.ts';
+import { type ServerProcess, type Settings, startServer } from '../../support/process/server-process.ts';
 import { Certificate } from '../../support/process/tls.ts';
 
 const health = (...args: string[]): Promise<Exit> => run('bin/g-counter-server', ['health', ...args]);
@@ -53,5 +57,131 @@ test.each([
 test('the Dockerfile uses the health command as its health check', () => {
   expect(readFileSync('deploy/Dockerfile', 'utf8')).toContain(
     'CMD ["node", "bin/g-counter-server", "health"]',
+  );
+});
+
+const TOKEN = 'the-token-of-the-server';
+const MONITOR = 'the-token-of-a-monitor';
+const REASON = /"reason":"the data directory .* missing/;
+
+const directory = temporaryDirectory();
+writeFileSync(join(directory, 'token'), `# The main token\n${TOKEN}\n`);
+writeFileSync(join(directory, 'tokens'), `${MONITOR} read\nblog read likes/\nshop increment orders/\n`);
+const PRIVATE: Settings = { args: ['--tokens-file', join(directory, 'tokens')], env: { TOKEN } };
+
+/** Starts a server, and takes its data directory away. */
+async function startUnhealthy(settings: Settings): Promise<ServerProcess> {
+  const server = await startServer(settings);
+  renameSync(server.dataDir, `${server.dataDir}.moved`);
+  expect((await server.post('/counter/incr/k', {}, server.authorization)).status).toBe(503);
+  return server;
+}
+
+test.each<[string, Settings, string[]]>([
+  ['a private server', PRIVATE, ['main', 'monitor', 'monitor in the query']],
+  [
+    'a public server',
+    { args: ['--public'], env: { TOKEN } },
+    [
+      'none',
+      'proxied',
+      'wrong',
+      'main',
+      'main in the query',
+      'monitor',
+      'monitor in the query',
+      'blog',
+      'shop',
+    ],
+  ],
+  [
+    'a server without a token',
+    {},
+    ['none', 'wrong', 'main', 'main in the query', 'monitor', 'monitor in the query', 'blog', 'shop'],
+  ],
+])(
+  'on %s, /health gives its status to every caller, but its reason only to those who may read /metrics',
+  async (_, settings, expected) => {
+    const server = await startUnhealthy(settings);
+    const callers: Record<string, [query: string, headers: Record<string, string>]> = {
+      none: ['', {}],
+      proxied: ['', { 'x-forwarded-for': '192.0.2.1' }],
+      wrong: ['', { authorization: 'Bearer wrong' }],
+      main: ['', { authorization: `Bearer ${TOKEN}` }],
+      'main in the query': [`?token=${TOKEN}`, {}],
+      monitor: ['', { authorization: `Bearer ${MONITOR}` }],
+      'monitor in the query': [`?token=${MONITOR}`, {}],
+      blog: ['', { authorization: 'Bearer blog' }],
+      shop: ['', { authorization: 'Bearer shop' }],
+    };
+    for (const [name, [query, headers]] of Object.entries(callers)) {
+      const { status, body } = await server.get(`/health${query}`, headers);
+      const mayRead = (await server.get(`/metrics${query}`, headers)).status === 200;
+      expect([name, status, JSON.parse(body)]).toMatchObject([
+        name,
+        503,
+        { status: 'read-only', node_id: 'node-1' },
+      ]);
+      expect([name, REASON.test(body), mayRead]).toEqual([
+        name,
+        expected.includes(name),
+        expected.includes(name),
+      ]);
+    }
+  },
+);
+
+test('the OpenAPI document says that /health takes a token, but does not require one', async () => {
+  const { body } = await (await startServer()).get('/openapi.json');
+  const security = expect.arrayContaining([{ token: [] }, {}]);
+  expect(JSON.parse(body)).toMatchObject({ paths: { '/health': { get: { security } } } });
+});
+
+describe('the health command', () => {
+  let healthy: ServerProcess;
+  let unhealthy: ServerProcess;
+  beforeAll(async () => {
+    [healthy, unhealthy] = await Promise.all([startServer(PRIVATE), startUnhealthy(PRIVATE)]);
+    await run('mkfifo', [join(directory, 'pipe')]);
+  });
+
+  /** Runs a shell command in which `health` is the command. Repeats it after a timeout, as on a busy machine. */
+  const ask = ({ port }: ServerProcess, command: string): Promise<Exit> =>
+    until(async () => {
+      const script = `cd "$1"; health() { "$OLDPWD/bin/g-counter-server" health "$@"; }; ${command}`;
+      const env = { ...minimalEnv(), PORT: `${port}` };
+      const exit = await run('sh', ['-c', script, 'sh', directory], { env });
+      return !exit.stderr.includes('no response') && exit;
+    });
+
+  test.each([
+    `export TOKEN=${TOKEN}; health`,
+    'export TOKEN_FILE=token; health',
+    'health --token-file token',
+    'cat token | health --token-file /dev/stdin',
+  ])('prints the reason of a private server with: %s', async (command) => {
+    expect(await ask(unhealthy, command)).toEqual({
+      status: 1,
+      stdout: expect.stringMatching(REASON),
+      stderr: '',
+    });
+  });
+
+  test.each([
+    'health --token-file missing',
+    'health --token-file pipe',
+    'export TOKEN_FILE=pipe; health',
+    'export TOKEN_FILE=/dev/stdin; health <> pipe',
+    "export TOKEN='# revoked'; health",
+  ])(
+    'reports the status without waiting or failing if it cannot read the token, as with: %s',
+    async (command) => {
+      expect(await ask(healthy, command)).toMatchObject({ status: 0, stderr: '' });
+      expect(await ask(unhealthy, command)).toEqual({
+        status: 1,
+        stdout: expect.stringContaining('"status":"read-only"'),
+        stderr: expect.stringContaining('no token was sent'),
+      });
+    },
   );
 });

@@ -112,8 +112,7 @@ export class Cluster {
    * connections and closes them at once. `fetch` in Node 20 then never settles, and the process exits without an error.
    */
   async #send({ url }: Server, method: string, path: string, body?: unknown): Promise<Answer> {
-    // `/health` is also used to find out whether servers are running, before the token's file has been created.
-    const token = path === '/health' ? undefined : this.deployment.token();
+    const token = this.#tokenFor(path);
     const headers = {
       ...(body !== undefined && { 'content-type': 'application/json' }),
       ...(token !== undefined && { authorization: `Bearer ${token}` }),
@@ -122,6 +121,17 @@ export class Cluster {
     const { status, text } = await exchange(request, body === undefined ? '' : JSON.stringify(body), LIMITS);
     const isOk = status < 300;
     return { isOk, json: jsonOf(text), text: isOk ? text : `${status} ${text}` };
+  }
+
+  #tokenFor(path: string): string | undefined {
+    try {
+      return this.deployment.token();
+    } catch (error) {
+      // `/health` only needs the token for its `reason`. It is also used to find out whether servers are running, before
+      // the token's file has been created.
+      if (path === '/health') return undefined;
+      throw error;
+    }
   }
 }
 
