@@ -1,12 +1,13 @@
 /** Runs real reverse proxies that terminate TLS in front of a server, with the configuration files from deploy/. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { eventually, until } from '../support/eventually.ts';
 import { type ProxyName, hasProxy, proxySuffix, startProxy } from '../support/http/reverse-proxy.ts';
+import { minimalEnv, run, temporaryDirectory } from '../support/process/program.ts';
 import { freePort } from '../support/process/servers.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
 import { tlsFixture } from '../support/process/tls.ts';
@@ -31,12 +32,17 @@ const sites: Record<ProxyName, (port: number, server: number) => string> = {
 /** A running reverse proxy. */
 class ProxyProcess {
   readonly #agent = new Agent({ keepAlive: true });
-  readonly #port: number;
+  readonly port: number;
 
   /** Starts a proxy, and resolves when it forwards requests to the server. */
-  static async start(name: ProxyName, server: ServerProcess, host = HOST): Promise<ProxyProcess> {
+  static async start(
+    name: ProxyName,
+    server: ServerProcess,
+    host = HOST,
+    edit = (site: string): string => site,
+  ): Promise<ProxyProcess> {
     const port = await freePort();
-    const program = startProxy(name, sites[name](port, server.port));
+    const program = startProxy(name, edit(sites[name](port, server.port)));
     const proxy = new ProxyProcess(port);
     await eventually(async () => {
       const { statusCode, socket } = await proxy.ask('GET', '/health', { host }).catch((error: unknown) => {
@@ -49,7 +55,7 @@ class ProxyProcess {
   }
 
   private constructor(port: number) {
-    this.#port = port;
+    this.port = port;
   }
 
   /** Sends a request through the proxy. Resolves with the response as soon as its headers have arrived. */
@@ -58,7 +64,7 @@ class ProxyProcess {
       const asked = request(
         {
           host: '127.0.0.1',
-          port: this.#port,
+          port: this.port,
           servername: HOST,
           // The proxy's certificate is either self-made or issued for another name.
           rejectUnauthorized: false,
@@ -151,6 +157,29 @@ describe.skipIf(!hasProxy('nginx'))(`nginx${proxySuffix('nginx')}`, () => {
     expect(new Set(reads.map(({ status }) => status))).toEqual(new Set([200]));
     expect(statuses).toEqual(new Set([200, 429]));
     expect((await server.read('likes')).value).toBe(increments);
+  });
+
+  test('merge-export.mjs finishes through nginx with more counters than its burst allows', async () => {
+    const server = await startServer({ env: { TOKEN } });
+    const { port } = await ProxyProcess.start('nginx', server, 'localhost');
+    const file = join(temporaryDirectory(), 'export.json');
+    const counters = Array.from({ length: 40 }, (_, n) => [`page/${n + 1}`, { old: n + 1 }]);
+    writeFileSync(file, JSON.stringify(Object.fromEntries(counters)));
+    const env = { ...minimalEnv(), TOKEN, NODE_EXTRA_CA_CERTS: tlsFixture('ca.pem') };
+    const exit = await run(process.execPath, ['docs/merge-export.mjs', file, `https://127.0.0.1:${port}`], {
+      env,
+    });
+    expect(exit).toMatchObject({ status: 0, stdout: 'merged 40 counters\n' });
+    expect((await server.read('page/40')).value).toBe(40);
+  });
+
+  test('nginx does not rate-limit an address that is listed as exempt', async () => {
+    const server = await startServer({ args: ['--allow-host', HOST], env: { TOKEN } });
+    const proxy = await ProxyProcess.start('nginx', server, HOST, (site) =>
+      site.replace(/# [\d.]+ exempt;/, '127.0.0.1 exempt;'),
+    );
+    await Promise.all(Array.from({ length: 100 }, () => proxy.read('POST', '/counter/incr/orders')));
+    expect((await server.read('orders')).value).toBe(100);
   });
 
   test.each([
