@@ -1,14 +1,15 @@
 /** Tests which node id a real server gives a new data directory, and how servers with the same id merge. */
-import { writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { serverOptionsFrom } from '../../../src/server/commands/server-options.ts';
+import { textOf } from '../../support/docs/documents.ts';
 import { eventually } from '../../support/eventually.ts';
 import { errorOf } from '../../support/http/api-error.ts';
 import { objectFrom, textFrom, totalsFrom } from '../../support/json.ts';
 import { hasLastRelease, lastReleaseSuffix, serverOf } from '../../support/process/last-release.ts';
 import { run, temporaryDirectory } from '../../support/process/program.ts';
-import { jsonOf, type ServerProcess, startServer } from '../../support/process/server-process.ts';
+import { jsonOf, ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { add, addressOf, agree, deaf, freePort, together } from '../../support/process/servers.ts';
 
 const SECRET = 'a-secret-of-some-length';
@@ -53,6 +54,36 @@ test('a server without any settings begins as node-1, and keeps that id when it 
   expect(await nodeIdOf(first)).toBe('node-1');
   await first.kill('SIGTERM');
   expect(await nodeIdOf(await startServer({ ...settings, args, env: { TOKEN: SECRET } }))).toBe('node-1');
+});
+
+test('a server without any settings keeps its old and new counts if the operator follows the advice for a corrupt log', async () => {
+  const directory = temporaryDirectory();
+  const script = 'cd "$0" && exec "$OLDPWD/bin/g-counter-server" --port 0 "$@"';
+  const start = (...flags: string[]): ServerProcess =>
+    new ServerProcess({ isBare: true, launcher: 'sh', args: ['-c', script, directory, ...flags] });
+  const first = await start().serving();
+  await first.increment('k', 5);
+  await first.kill('SIGTERM');
+  const log = join(
+    directory,
+    'data',
+    readdirSync(join(directory, 'data')).find((name) => name.endsWith('.log')) ?? '',
+  );
+  writeFileSync(log, readFileSync(log, 'utf8').replace('"segment"', '"damaged"'));
+  const { stderr } = await start().exit;
+  expect(stderr).toMatch(/is corrupt.*Give a standalone server a new --node-id/);
+
+  renameSync(join(directory, 'data'), join(directory, 'old'));
+  const next = await start('--node-id', 'node-2').serving();
+  await next.increment('k', 6);
+  const old = objectFrom(JSON.parse(readFileSync(join(directory, 'old/counters.json'), 'utf8')));
+  expect((await next.merge('k', totalsFrom(old['k']))).value).toBe(11);
+});
+
+test('the recipe "Start again from 0" says to give a standalone server a new node id', () => {
+  expect(textOf('docs/recipes.md').replaceAll(/\s+/g, ' ')).toContain(
+    'Give a standalone server a new `--node-id`',
+  );
 });
 
 test('a member without --node-id that loses its disk gets all counts back under another id, and its old id can be removed', async () => {
