@@ -6,6 +6,7 @@ import { csvTable } from './csv.ts';
 import { EncodedKeys, isMisread } from './encoded-keys.ts';
 import { InvalidPaths } from './invalid-paths.ts';
 import { type JsonOptions, jsonTable, looksLikeJson } from './json.ts';
+import { KeylessRows } from './keyless-rows.ts';
 import { CountReader, type Mark } from './numbers.ts';
 import { keyOfPath, looksLikePath } from './paths.ts';
 import { type KeyOptions, KeyRemarks } from './key-remarks.ts';
@@ -71,6 +72,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   const totalRows = new TotalRows();
   const subtotals = new Subtotals();
   const invalidPaths = new InvalidPaths();
+  const keylessRows = new KeylessRows(options.thousands, table.mayHaveDecimalComma);
   let rows = 0;
   let skipped = 0;
   for (const { line, cells } of table.rows()) {
@@ -78,6 +80,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     const cell = columns.count === undefined ? 1 : (cells[columns.count] ?? '');
     if (name === '' || cell === '') {
       skipped++;
+      if (name === '') keylessRows.add(cell, line);
       if (options.skipEmpty) continue;
       const remedy = 'correct the row, or leave out such rows with --skip-empty';
       if (name !== '') throw new BadFile(`${shown(name)} has no count: ${remedy}`, line);
@@ -126,6 +129,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   const remarks = [
     ...warningsOnLists(table, columns, options),
     ...warnings,
+    ...keylessRows.lines(),
     ...invalidPaths.lines(),
     ...keyRemarks.lines(),
     ...(encodedKeys?.lines() ?? []),
@@ -180,7 +184,7 @@ function keyOf(cell: Cell, line: number, options: ReadOptions): string | undefin
   if (fault === undefined) return key;
   if (isMisread(name, encoding)) {
     throw new BadFile(
-      `the key ${shown(name)} has control characters that are letters in other encodings: choose another --encoding, or if ${encoding} is right, remove the row`,
+      `the key ${shown(name)} has control characters that are letters in other encodings: save the file as UTF-8, or choose another --encoding. If the key is meant to have them, remove the row`,
       line,
     );
   }

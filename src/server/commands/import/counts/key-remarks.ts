@@ -18,6 +18,12 @@ const MAX_ADDRESSES = 50_000;
  */
 const HOST_FIRST = /^(?:www\.|[^\s/?#]+(?:\.\p{L}[\p{L}\d-]+|(?:\.\d+){3}|:\d+)\/)/iu;
 
+/**
+ * Matches an address whose first `#` ends a segment of its path, as in `/tags/c#` or `/tags/c#/2`. That is probably a
+ * decoded `%23`. A real fragment usually has a name, as in `/tea#top`, or follows a slash, a host or a query.
+ */
+const HASH_IN_PATH = /^(?!https?:\/\/[^/]*#)[^?#]*[^/?#]#(?:[/?]|$)/i;
+
 /** Is given the keys of a file one by one, and keeps an example of each kind of key that deserves a remark. */
 export class KeyRemarks {
   readonly #prefix: string;
@@ -27,6 +33,8 @@ export class KeyRemarks {
   #nonPath: string | undefined;
   /** A key that seems to be a URL without its scheme. */
   #withHost: string | undefined;
+  /** A path that seems to have a `#` of its own, at which `--paths` cuts it off. */
+  #withHash: string | undefined;
   /** A key that begins with a letter or digit, and so needs a separator after the prefix. */
   #word: string | undefined;
   /** The number of paths that `--paths` would change, and the first of them. */
@@ -46,6 +54,7 @@ export class KeyRemarks {
   add(name: string, key: string): void {
     this.#first ??= name;
     this.#areNumbers &&= /^\d+$/.test(name);
+    if (this.#paths && HASH_IN_PATH.test(name)) this.#withHash ??= name;
     if (!looksLikePath(name)) {
       if (this.#paths && HOST_FIRST.test(name)) this.#withHost ??= name;
       else this.#nonPath ??= name;
@@ -90,6 +99,11 @@ export class KeyRemarks {
     if (this.#withHost !== undefined) {
       lines.push(
         `warning: ${shown(this.#withHost)} seems to begin with a host, which stays in the key ${this.#converted(this.#withHost)}. If it is a URL, put https:// before it, and before each cell like it`,
+      );
+    }
+    if (this.#withHash !== undefined) {
+      lines.push(
+        `warning: ${shown(this.#withHash)} becomes the key ${this.#converted(this.#withHash)}, because # begins a fragment. If the # is part of the path, write %23 instead, in each cell like it`,
       );
     }
     if (this.#collision !== undefined) {
