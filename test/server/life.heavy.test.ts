@@ -341,7 +341,7 @@ test('a server that was removed while it was down never serves after its restart
   expect([outcomes.has('number'), b.peer?.state]).toEqual([false, 'out']);
 });
 
-test('a start without a reachable peer only adds a total to a counter if the server then increments that counter', async () => {
+test('while its peer is down, a server that restarts many times gives a counter one total for each run that increments it, and none for the other runs', async () => {
   const { machine, started, count, valueAt } = begin(['a', 'b']);
   const a = machine('a');
   for (let n = 0; n < 10; n++) (await started(a)).kill();

@@ -29,7 +29,8 @@ interface LineSource {
 
 /**
  * Calls `onLine` for each line of `input`, in order, and `onEnd` after the last. Lines end with LF or CRLF and may
- * arrive in any chunks. A line that exceeds `MAX_LINE_CHARS` can lack a part, but is still longer than that limit.
+ * arrive in any chunks. To save memory, part of a line may be dropped once the line exceeds `MAX_LINE_CHARS`. What
+ * `onLine` gets is then still longer than that limit, so the caller can recognize such a line by its length.
  */
 export function readLines(input: Readable, onLine: (line: string) => void, onEnd: () => void): LineSource {
   const lines = createInterface({ input: guardLines(input), crlfDelay: Infinity });

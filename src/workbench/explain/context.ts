@@ -37,8 +37,10 @@ export interface Context extends Hosts {
   /** Whether the program has needed longer to answer a request than a first run normally allows. */
   readonly answersSlowly?: boolean;
   /**
-   * Set while a counterexample is being shrunk. With `example`, the attempt cannot change the verdict, so it needs less
-   * proof. With `verdict`, a smaller plan that fails would turn a warning into a failure.
+   * Set while a counterexample is being shrunk, and says what depends on the attempt. With `example`, only the example
+   * that is shown depends on it, so the attempt needs less proof. With `verdict`, the problem has so far only occurred
+   * with more clients than the course uses, which is a warning. If a smaller plan shows it with the course's clients, the
+   * program fails, so the attempt needs the full proof.
    */
   readonly shrinksFor?: 'example' | 'verdict';
   /** Called when the attempt starts or stops waiting for timers, during which other attempts can use the CPU. */

@@ -418,7 +418,7 @@ describe('rows with the same key', () => {
     );
   });
 
-  test('rows with the same key get no warning if one dated row happens to equal the sum of all others, unless it has a key of its own, like a total', () => {
+  test('in a history, a row that equals the sum of all other rows is only reported as a possible total if no other row has its key', () => {
     const history = 'date,post,likes\n2026-03-01,tea,4\n2026-03-02,tea,7\n2026-03-02,fog,3\n';
     expect(remarksOn(history)).toBe('');
     expect(remarksOn(`${history}2026-03-02,all,14\n`)).toContain('"all" in line 5 equals the sum');
