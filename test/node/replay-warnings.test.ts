@@ -78,6 +78,11 @@ test('requests whose msg_id is a string get no reply, and cause a single warning
   });
 });
 
+test('the warning about a msg_id that is too large names the limit', async () => {
+  const { warnings } = await replay(plain.replace(/"msg_id":\d/, '"msg_id":1799400000123456789'));
+  expect(warnings).toContainEqual(expect.stringMatching(/line 1: msg_id .* at most 2\^53 - 1/));
+});
+
 describe('a request without a msg_id', () => {
   test.each([
     [

@@ -36,7 +36,8 @@ export const ADVICE_BY_ANOMALY = {
   'few-bits': UNIQUE_IDS,
   lost:
     'Every acknowledged value must reach every node. Send each new value to the neighbours, and resend it from a ' +
-    'timer until each of them confirms it. Check that a confirmation only clears the values that it is for. ' +
+    'timer, at least once a second, until each of them confirms it. Check that a confirmation only clears the ' +
+    'values that it is for. ' +
     SHARED_STATE,
   'wrong-sum':
     'In the end, every node must return the sum of all acknowledged adds. Keep one total for each node, which only ' +

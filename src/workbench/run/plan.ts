@@ -30,7 +30,8 @@ export interface Plan {
 }
 
 export const stepsHelp = ({ requests }: Workload): string =>
-  `${Object.keys(requests).join(' n0, ')} n0, partition n0, partition n0 n1, isolate-store n0, kill n0, heal, rest, pause 50, wait, ` +
+  `${Object.keys(requests).join(' n0, ')} n0, partition n0, partition n0 n1, isolate-store n0, kill n0, heal, rest, ` +
+  `pause 50 (ms, at most ${MAX_PAUSE_MS}), wait, ` +
   'wait n0, delay-told, lose 1 and delay 1 (the number of a message), load 3000 (ms), burst 500 (requests), ' +
   'with + between steps that begin together, and *3 after a step to run it three times';
 

@@ -378,3 +378,8 @@ if body["type"] == "echo": return {"type": "echo_ok", "echo": body["echo"]}`,
     '“Error: step failed: invalid digit”',
   ]);
 });
+
+test('the refusal of a plan with too long a pause names the longest pause', async () => {
+  const { status, stderr } = await explain('--bin', right, '--plan', 'add n0, pause 18000');
+  expect([status, stderr.replaceAll(/\s+/g, ' ')]).toEqual([2, expect.stringContaining('at most 9999')]);
+});
