@@ -57,7 +57,7 @@ describe('with --paths, import', () => {
     '/tags/c#?page=2',
     'tags/c#',
     'https://example.org/tags/c#',
-  ])('cuts %s off at the #, and warns that a # in a path has to be written as %%23', (path) => {
+  ])('cuts %s off at the #, and warns that a # in a path has to be percent-encoded', (path) => {
     expect(read(`path,views\n/tags/c,300\n${path},40\n`, options)).toEqual({
       counts: { 'views/tags/c': 340 },
       remarks: expect.stringMatching(/warning: ".*c#.*" becomes the key "views\/tags\/c".* write %23/),
