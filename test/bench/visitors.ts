@@ -1,7 +1,7 @@
 /**
  * Measures what remembering visitors costs, on a disk and on etcd:
  *
- * - `npm run bench -- visitors rate [ROUNDS]` compares each kind of increment with the last release.
+ * - `npm run bench -- visitors rate [NAME]` compares each kind of increment with the last release, or those with NAME.
  * - `npm run bench -- visitors scale [VISITORS]` fills a server, restarts it, and lets all its visitors expire at once.
  */
 import { appendFileSync } from 'node:fs';
@@ -19,6 +19,7 @@ import { anyAmong, batch, load, megabytes, metric } from './counters.ts';
 import { inTurns, medians, print, ratio, round } from './measure.ts';
 
 const BATCH = 1000;
+const ROUNDS = 21;
 const ROUND_MS = 500;
 const STORES = hasEtcd ? (['disk', 'etcd'] as const) : (['disk'] as const);
 type StoreKind = (typeof STORES)[number];
@@ -47,8 +48,9 @@ const KINDS: readonly (readonly [name: string, connections: readonly number[], (
   ['a view with once', [1, 64], () => requestText('GET', `/views/views%2Fa.svg?once=${serial++}`)],
 ];
 
-async function compareRates(store: StoreKind, rounds: number): Promise<void> {
+async function compareRates(store: StoreKind, only: string): Promise<void> {
   for (const [name, concurrencies, request] of KINDS) {
+    if (!name.includes(only)) continue;
     const servers: ServerProcess[] = [];
     for (const version of ['current', 'last'] as const) {
       const settings = await settingsFor(store, '--count-views', 'views/');
@@ -57,7 +59,7 @@ async function compareRates(store: StoreKind, rounds: number): Promise<void> {
     for (const connections of concurrencies) {
       const measures = servers.map((server) => () => load(server, connections, ROUND_MS, request));
       await inTurns(4, measures);
-      const [current = [], last = []] = await inTurns(rounds, measures);
+      const [current = [], last = []] = await inTurns(ROUNDS, measures);
       const figure = `${round(medians(current).perSecond)}/s, ${ratio(current, last).toFixed(2)} of the last release`;
       print(`${store}: ${name}, ${connections} at once`, figure);
     }
@@ -142,10 +144,10 @@ async function measureScale(store: StoreKind, visitors: number): Promise<void> {
   await endAll();
 }
 
-async function main(part = 'rate', size?: string): Promise<void> {
+async function main(part = 'rate', argument?: string): Promise<void> {
   for (const store of STORES) {
-    if (part === 'rate') await compareRates(store, Number(size ?? 15));
-    else await measureScale(store, Number(size ?? 10_000_000));
+    if (part === 'rate') await compareRates(store, argument ?? '');
+    else await measureScale(store, Number(argument ?? 10_000_000));
   }
 }
 

@@ -16,6 +16,7 @@ import {
 } from '../../common/runtime/authority.ts';
 import { ApiError } from '../store/api-error.ts';
 import type { Increment } from '../store/store.ts';
+import { isViewed } from '../store/visitors.ts';
 import { type Grant, incrementsOf, type Permission, type Tokens } from './tokens.ts';
 
 export interface Access {
@@ -161,10 +162,6 @@ export function checkRead(access: Access, grant: Grant, key: string): void {
   if (isViewed(access, key)) return;
   checkReader(grant, (permission) => permits(permission, key), `reading ${JSON.stringify(key)}`);
 }
-
-/** Whether the key has a `--count-views` prefix, so that anybody may read the counter and count views on it. */
-export const isViewed = ({ viewsPrefixes = [] }: Access, key: string): boolean =>
-  viewsPrefixes.some((prefix) => key.startsWith(prefix));
 
 /**
  * Returns the query string for redirecting a submitted form to the counter's badge: `''` if the badge is public, or

@@ -114,8 +114,7 @@ function incrementOf(name: string, body: IncrementParams, inQuery: Partial<Incre
       'the query and the body have different values for "once": send only one of them',
     );
   }
-  const one = { key: name, amount: by ?? 1 };
-  return visitor === undefined ? one : { ...one, once: visitor };
+  return { key: name, amount: by ?? 1, once: visitor };
 }
 
 const retryKey = { 'Idempotency-Key': idempotencyKeyHeader };

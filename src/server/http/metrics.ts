@@ -51,6 +51,8 @@ export interface Figure {
   readonly type?: 'gauge' | 'counter';
   readonly help: string;
   readonly value: number | ReadonlyMap<string, number>;
+  /** The used fraction of the metric's limit, if that is not `value` divided by the server's own flag. */
+  readonly limitUsed?: number;
 }
 
 /** Formats Prometheus labels as `a="1",b="2"`, and escapes their values. */
@@ -179,8 +181,9 @@ export class Metrics {
  * example, `--max-counters` is compared with the metric `counters`.
  */
 function limitFigures(limits: Limits, figures: readonly Figure[]): Figure[] {
-  const used = figures.flatMap(({ name, value }): [string, number][] => {
+  const used = figures.flatMap(({ name, value, limitUsed }): [string, number][] => {
     const flag = `--max-${name.replaceAll('_', '-')}`;
+    if (limitUsed !== undefined) return [[labelsText({ flag }), limitUsed]];
     const limit = limits[flag];
     return limit === undefined || typeof value !== 'number' ? [] : [[labelsText({ flag }), value / limit]];
   });

@@ -38,12 +38,18 @@ export interface StoreView extends RecordView {
   visitOf(hash: string, isView: boolean): string;
 }
 
-/** Returns the increments with each visitor's text replaced by its hash, so that no engine stores the text. */
+/**
+ * Returns the increments with each visitor's text replaced by its hash, so that no engine stores the text. The members
+ * are listed, because spreading an object takes about as long as computing its hash.
+ */
 export const withHashes = (increments: readonly Increment[]): readonly Increment[] =>
   increments.some(({ once }) => once !== undefined)
-    ? increments.map((each) =>
-        each.once === undefined ? each : { ...each, once: visitorHash(each.key, each.once) },
-      )
+    ? increments.map(({ key, amount, once, maxAmount }) => ({
+        key,
+        amount,
+        once: once === undefined ? undefined : visitorHash(key, once),
+        maxAmount,
+      }))
     : increments;
 
 export interface Incremented {

@@ -39,7 +39,16 @@ export function visitEntry(hash: string, isView: boolean, hour: number): string 
   return hash + markAndHour.toString('base64');
 }
 
-/** Decodes concatenated entries, or a single hash. The functions below take the byte offset of an entry as `at`. */
+const hashBuffer = Buffer.alloc(ENTRY_BYTES);
+const hashBytes = new DataView(hashBuffer.buffer, hashBuffer.byteOffset, ENTRY_BYTES);
+
+/** Decodes a hash. The result is only valid until the next call, so that a lookup allocates nothing. */
+export function bytesOfHash(hash: string): DataView {
+  hashBuffer.write(hash, 'base64');
+  return hashBytes;
+}
+
+/** Decodes concatenated entries. The functions below take the byte offset of an entry as `at`. */
 export function bytesOf(text: string): DataView {
   const { buffer, byteOffset, length } = Buffer.from(text, 'base64');
   return new DataView(buffer, byteOffset, length);

@@ -55,7 +55,7 @@ export class VisitTable {
   }
 
   forgetBefore(hour: number): void {
-    if (hour <= this.#fromHour) return;
+    if (this.#size === 0 || hour <= this.#fromHour) return;
     this.#fromHour = hour;
     for (const [each, size] of this.#sizeByHour) if (each < hour) this.#count(each, -size);
     if (this.#size > 0) return;

@@ -11,7 +11,7 @@
  */
 import type { Clock } from '../../common/runtime/clock.ts';
 import { atMostHourly, type Log } from '../../common/runtime/log.ts';
-import { bytesOf, ENTRY_BYTES, hourOf, isViewAt, visitEntry } from './visit-entry.ts';
+import { bytesOf, bytesOfHash, ENTRY_BYTES, hourOf, isViewAt, visitEntry } from './visit-entry.ts';
 import { VisitTable } from './visit-table.ts';
 
 export interface VisitorLimits {
@@ -23,7 +23,7 @@ export interface VisitorLimits {
   readonly viewsPrefixes?: readonly string[];
 }
 
-/** Whether the key has a `--count-views` prefix. */
+/** Whether the key has a `--count-views` prefix, so that anybody may read the counter and count views on it. */
 export const isViewed = ({ viewsPrefixes = [] }: VisitorLimits, key: string): boolean =>
   viewsPrefixes.some((prefix) => key.startsWith(prefix));
 
@@ -54,7 +54,7 @@ export class Visitors {
    */
   has(hash: string, nowMs: number): boolean {
     this.trim(nowMs);
-    const bytes = bytesOf(hash);
+    const bytes = bytesOfHash(hash);
     // Look in both tables, because `--count-views` may have been different at the time of the visit.
     return this.#kept.has(bytes) || this.#ofViews.has(bytes);
   }

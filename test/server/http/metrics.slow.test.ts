@@ -82,15 +82,17 @@ test.runIf(process.platform === 'linux')(
 test('the metrics report the used fraction of each limit, labelled with the flag that sets the limit', async () => {
   const args = ['--max-counters', '10', '--max-nodes', '4', '--max-visitors', '5', '--max-connections', '2'];
   const limited = await startServer({
-    args: [...args, '--max-idempotency-keys', '8', '--max-watchers', '1'],
+    args: [...args, '--max-idempotency-keys', '8', '--max-watchers', '1', '--count-views', 'b/'],
   });
   const merged = { nodes: { x: 1, y: 1, z: 1 } };
   await limited.post('/counter/merge/a', merged);
   await limited.post('/counter/incr/b', { once: 'ann' }, { 'idempotency-key': '1' });
+  // The visitor of a view takes no room from other visitors, so it is left out.
+  await limited.post('/counter/incr/b%2Ftea', { once: 'ann' });
   const { body } = await limited.get('/metrics');
   const used = familiesIn(body).get('g_counter_limit_used_ratio')?.metrics ?? [];
   expect(Object.fromEntries(used.map(({ labels, value }) => [labels?.['flag'], value]))).toEqual({
-    '--max-counters': '0.2',
+    '--max-counters': '0.3',
     '--max-nodes': '0.75',
     '--max-visitors': '0.2',
     '--max-connections': '0.5',

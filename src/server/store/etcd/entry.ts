@@ -217,8 +217,8 @@ function incrementFrom(json: unknown, hashChars: number): Increment {
   return {
     key: text(key),
     amount: integer(amount),
-    ...(once !== null && { once: text(once) }),
-    ...(maxAmount !== undefined && { maxAmount: integer(maxAmount) }),
+    once: once === null ? undefined : text(once),
+    maxAmount: maxAmount === undefined ? undefined : integer(maxAmount),
   };
 }
 

@@ -56,6 +56,8 @@ test('a new server writes nothing while an old server holds a slot, says why, an
   expect([await like(server, 'c'), await server.client.value('likes')]).toEqual(['unavailable', 2]);
   const reason = expect.stringMatching(/earlier version hold slots \(node-7\).*stop them/);
   expect(server.said).toEqual([reason]);
+  // Callers without a token get the same reason.
+  expect(server.said.join()).not.toContain('192.0.2.1');
   expect((await site.clock.run(server.store.health())).fault).toEqual({ code: 'no-slot', message: reason });
   expect(formatsIn(site)).toEqual([1, 1]);
   expect(site.all('holder')).toHaveLength(1);

@@ -73,7 +73,7 @@ test('reads and increments are refused while a server with the old layout holds 
   expect(await client.add('a', 100)).toBe('unavailable');
   site.put({ 'seq/node-1': 'claim:8', 'c/a\0node-1': '11' });
   await site.pass(500);
-  const message = expect.stringContaining('node-1 at old:8080');
+  const message = expect.stringContaining('hold slots (node-1),');
   await expect(client.value('a')).rejects.toMatchObject({ code: 'unavailable', message });
   expect((await client.run(store.health())).fault).toEqual({ code: 'no-slot', message });
   site.put({ 'live/node-1': undefined });

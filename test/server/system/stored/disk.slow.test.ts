@@ -37,6 +37,7 @@ test.each([
   'disk-3.0.0',
   'disk-4.1.0-killed',
   'disk-4.1.0-stopped',
+  'disk-5.0.0',
 ])('the data directory %s opens with all its totals, and no retry counts again', (fixture) =>
   expectWhole(fixture, ['--data-dir', copyOf(`${fixture}/data`)]),
 );
@@ -50,7 +51,7 @@ async function restore(fixture: string): Promise<string> {
   return directory;
 }
 
-test.each(['backup-0.2.0', 'backup-1.1.25', 'backup-2.0.0', 'backup-4.1.0'])(
+test.each(['backup-0.2.0', 'backup-1.1.25', 'backup-2.0.0', 'backup-4.1.0', 'backup-5.0.0'])(
   '%s is restored with all its totals, and no retry counts again',
   async (fixture) => expectWhole(fixture, ['--data-dir', await restore(fixture)]),
 );

@@ -46,6 +46,7 @@ describe.skipIf(!hasEtcd)(`on etcd${etcdSuffix}`, () => {
     'etcd-3.0.0',
     'etcd-4.1.0',
     'etcd-4.1.0-snapshot',
+    'etcd-5.0.0',
   ])('the store %s opens with all its totals, and no retry counts again', async (fixture) =>
     expectWhole(fixture, await storeOf(fixture)),
   );
