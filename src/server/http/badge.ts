@@ -164,8 +164,10 @@ export const countView = route('GET /views/{key}.svg', {
         'a view cannot create a new counter, because half of --max-counters is in use',
       );
     }
+    // On etcd, another server's --count-views can be in effect, under which this is no counter of views. `maxAmount`
+    // then keeps strangers from the last tenth of --max-visitors, as it does for a page's token.
     const value = isView
-      ? valueAfter(await store.increment([{ key, amount: 1, ...(once !== undefined && { once }) }]))
+      ? valueAfter(await store.increment([{ key, amount: 1, once, maxAmount: 1 }]))
       : (await store.read(key)).value;
     return { status: 200, type: TYPE, headers: NOT_KEPT, body: badgeSvg(params.label ?? key, value) };
   },

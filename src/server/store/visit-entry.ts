@@ -67,7 +67,9 @@ export function setHourAt(entries: DataView, at: number, hour: number): void {
 export const haveSameShortHash = (a: DataView, atA: number, b: DataView, atB: number): boolean =>
   a.getInt32(atA) === b.getInt32(atB) && a.getUint16(atA + 4) === b.getUint16(atB + 4);
 
-/** Returns the last 24 bits of a hash, which are 0 for a short hash. */
+export const REST_OF_SHORT_HASH = 0;
+
+/** Returns the last 24 bits of a hash, which a short hash lacks. */
 export const restOfHashAt = (entries: DataView, at: number): number => entries.getUint32(at + 5) & 0xff_ffff;
 
 export function copyEntry(from: DataView, fromAt: number, to: DataView, toAt: number): void {

@@ -9,7 +9,15 @@
  * - A shard only appends to its list of entries, and a rebuilt shard gets a new list. A backup or a snapshot therefore
  *   needs no copy: it keeps the present lists and their lengths, and encodes them piece by piece.
  */
-import { copyEntry, ENTRY_BYTES, haveSameShortHash, hourAt, restOfHashAt, setHourAt } from './visit-entry.ts';
+import {
+  copyEntry,
+  ENTRY_BYTES,
+  haveSameShortHash,
+  hourAt,
+  REST_OF_SHORT_HASH,
+  restOfHashAt,
+  setHourAt,
+} from './visit-entry.ts';
 
 /** A rebuilt shard has room for this many times its entries. A larger factor rebuilds less often, but wastes memory. */
 const GROWTH = 1.4;
@@ -37,7 +45,7 @@ export class VisitTable {
     if (shard === undefined) return false;
     return (
       shard.hourIn(shard.slotOf(hash, 0)) >= this.#fromHour ||
-      shard.hourIn(shard.slotOf(hash, 0, 0)) >= this.#fromHour
+      shard.hourIn(shard.slotOf(hash, 0, REST_OF_SHORT_HASH)) >= this.#fromHour
     );
   }
 
@@ -59,7 +67,8 @@ export class VisitTable {
     this.#fromHour = hour;
     for (const [each, size] of this.#sizeByHour) if (each < hour) this.#count(each, -size);
     if (this.#size > 0) return;
-    // An empty table needs no cutoff. Without one, it takes new visits even if it has just lost the current hour.
+    // If the forgotten hour is the current one, the cutoff would make `add` ignore new visits, which a server that has
+    // loaded a snapshot would remember. The table is always empty in that case, and an empty table needs no cutoff.
     this.#shards.clear();
     this.#fromHour = 0;
   }

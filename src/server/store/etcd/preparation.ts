@@ -79,9 +79,8 @@ export class Preparation {
   }
 
   /**
-   * Switches the log to the current format, unless a server of an earlier release holds a slot. That server would have
-   * to stop, so a single new server, perhaps a developer's, could end the service. Resolves with a message for the
-   * operator if it has to wait.
+   * Switches the log to the current format, unless a server of an earlier release holds a slot. The switch would stop
+   * that server for good. Resolves with a message for the operator if it has to wait.
    *
    * A new server only claims its slot after this step, so every slot that is held before the switch is an old server's.
    */
@@ -91,7 +90,7 @@ export class Preparation {
     if (!this.#log.state.needsSwitch) return undefined;
     if (held.length > 0) {
       const names = held.map(({ slot }) => slot).join(', ');
-      return `servers of an earlier version hold slots (${names}), and cannot share the log with this one: stop them. GET /slots shows their addresses`;
+      return `servers of an earlier version hold slots (${names}), and cannot share the log with this one: stop them (see GET /slots). Unless you mean to upgrade, stop this server instead, because it switches the log for good as soon as no slot is held`;
     }
     await this.#switchFormat();
     return undefined;
@@ -137,7 +136,7 @@ export class Preparation {
   }
 
   async #setLimits(): Promise<void> {
-    // etcd has been restored to a time before the switch. The slots that are held may be those of new servers.
+    // etcd has been restored to a time before the switch. Do not wait for the slots, which new servers may hold.
     if (this.#log.state.needsSwitch) await this.#switchFormat();
     const limits = limitsFrom(this.#options.limits);
     const before = this.#log.state.limits;

@@ -31,3 +31,16 @@ test('in format 1, the oldest visitor of views is evicted before any other', () 
   for (const [n, hash] of hashes.entries()) visitors.add(visitors.entryOf(hash, keys[n] === 'views', 0));
   expect(hashes.map((hash) => visitors.has(hash, 0))).toEqual([true, true, true, false, true]);
 });
+
+test.each([
+  ['AA', 'BB'],
+  ['BB', 'AA'],
+])(
+  'in format 1, the first group by name loses a visitor if two are equally large (%s, then %s)',
+  (...groups) => {
+    const visitors = new Format1Visitors();
+    visitors.setLimits({ maxVisitors: 1 });
+    for (const group of groups) visitors.add(visitors.entryOf(`${group}12345678`, false, 0));
+    expect(['AA', 'BB'].map((group) => visitors.has(`${group}12345678`, 0))).toEqual([false, true]);
+  },
+);

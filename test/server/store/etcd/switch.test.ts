@@ -1,5 +1,6 @@
 /** Tests, in virtual time, how servers switch a log in format 1 to the current format. */
 import { expect, test } from 'vitest';
+import { HOUR_MS } from '../../../../src/common/runtime/clock.ts';
 import { decodeEntry, limitsFrom } from '../../../../src/server/store/etcd/entry.ts';
 import { Keyspace } from '../../../../src/server/store/etcd/keys.ts';
 import { LogState } from '../../../../src/server/store/etcd/log-state.ts';
@@ -8,17 +9,23 @@ import { orCode } from '../store-client.ts';
 import { format1Hash } from './format-1.ts';
 
 const keys = new Keyspace('');
+const WINDOW_MS = 10 * HOUR_MS;
 const OLD_SLOT = 'holder/node-7';
 
 /** Writes what a server of 4.1.0 with room for three visitors would write. It never reads the entries of others. */
 class OldServer {
   readonly #site: EtcdSite;
   readonly #state = new LogState(1);
+  /** The log's time in the next entry. */
+  timeMs = 0;
 
   constructor(site: EtcdSite) {
     this.#site = site;
     site.put({ [OLD_SLOT]: 'claim 192.0.2.1:8080' });
-    this.#append(0, { type: 'limits', limits: limitsFrom({ ...LIMITS, maxVisitors: 3 }) });
+    this.#append(0, {
+      type: 'limits',
+      limits: limitsFrom({ ...LIMITS, maxVisitors: 3, onceWindowMs: WINDOW_MS }),
+    });
   }
 
   /** Appends a like for each letter of `visitors`. */
@@ -32,7 +39,16 @@ class OldServer {
 
   #append(lane: number, ...requests: readonly unknown[]): void {
     const { place, checksum } = this.#state;
-    const value = JSON.stringify([1, 'old', place.position, 'node-7', 0, place.position, checksum, requests]);
+    const value = JSON.stringify([
+      1,
+      'old',
+      place.position,
+      'node-7',
+      this.timeMs,
+      place.position,
+      checksum,
+      requests,
+    ]);
     this.#site.put({ [keys.entry(lane, place.next[lane] ?? 0)]: value });
     this.#state.apply(decodeEntry(value), lane, this.#site.model.revision, value.length);
   }
@@ -91,6 +107,21 @@ test('old entries keep the results of the old rule, and the visitors that it rem
   for (const once of 'acdbe') results.push(await like(server, once));
   expect(results).toEqual([5, 5, 5, 6, 'too_many_visitors']);
   expect(server.said.join()).not.toContain('different results');
+});
+
+test('visitors expire in old entries as they did, and the others keep the hour of their visit across the switch', async () => {
+  const site = new EtcdSite();
+  const old = new OldServer(site);
+  old.like('a');
+  old.timeMs = 100 * HOUR_MS;
+  old.like('ab');
+  old.timeMs = 110 * HOUR_MS;
+  old.like('c');
+  old.stop();
+  const server = await site.open({ limits: { ...LIMITS, onceWindowMs: WINDOW_MS } });
+  expect([await like(server, 'b'), await like(server, 'c')]).toEqual([4, 4]);
+  await site.pass(HOUR_MS);
+  expect([await like(server, 'b'), await like(server, 'c')]).toEqual([5, 5]);
 });
 
 test('an entry that a paused old server appends after the switch is skipped by every server, so its retry counts once', async () => {
