@@ -22,6 +22,7 @@ const REFUSALS: Readonly<Record<string, string>> = {
   '403 not_local': 'the server had no token, and only served its own machine',
   '409 overflow': 'the value would be too large',
   '409 too_many_counters': 'the server had reached --max-counters',
+  '409 too_many_visitors': 'the server had reached --max-visitors',
   '413 body_too_large': INVALID_NAME,
   '421 unknown_host': "the page's host was not in --allow-host",
   '429 too_many_idempotency_keys': BUSY,
