@@ -221,10 +221,10 @@ describe('restoring a backup', async () => {
   });
 
   test('restore refuses a backup in a newer format, and says to use a newer version', async () => {
-    const head = encodeFrame('{"segment":{"format":3,"number":1,"file":"a backup","snapshots":[]}}');
+    const head = encodeFrame('{"segment":{"format":4,"number":1,"file":"a backup","snapshots":[]}}');
     await expect(attempt(head)).rejects.toThrow(
       new RestoreError(
-        'the backup cannot be read: it has format 3, but this version only reads formats up to 2: use a newer version of g-counter',
+        'the backup cannot be read: it has format 4, but this version only reads formats up to 3: use a newer version of g-counter',
       ),
     );
   });

@@ -91,7 +91,7 @@ const replacements: Record<string, (sim: SimDiskStore) => Promise<MemoryFiles>> 
   },
   'a log in a newer format': async () => {
     const files = new MemoryFiles();
-    files.put(FIRST, encodeFrame('{"segment":{"format":3,"number":1,"file":"","snapshots":[]}}'));
+    files.put(FIRST, encodeFrame('{"segment":{"format":4,"number":1,"file":"","snapshots":[]}}'));
     return files;
   },
 };
