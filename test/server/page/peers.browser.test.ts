@@ -204,7 +204,8 @@ describe.skipIf(!hasChromium)(`the server's page${chromiumSuffix}`, () => {
         const { page, revokeReader } = await openPausedWith(READER);
         const deliver = await holdOnePoll(page);
         await revokeReader();
-        await poll(page, 401);
+        // The page hides the peers when it locks or when this poll is refused, whichever comes first.
+        await page.clock.runFor(1000);
         await expectHidden(page);
         await deliver();
         await expectHidden(page);
