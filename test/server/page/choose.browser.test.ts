@@ -121,7 +121,8 @@ describe.skipIf(!hasChromium)(`choosing a counter in the list${chromiumSuffix}`,
       const keys = numbered('k', 500);
       const { server, page, add } = await openWith(keys, options);
       for (let shown = 200; shown <= 500; shown += 100) {
-        await page.locator('#more').click();
+        // Scrolling to the button gives rows their real height, which can move the button away from a real click.
+        await page.locator('#more').dispatchEvent('click');
         await page.getByText(`${shown} shown`).waitFor();
       }
       // The message about this key makes the dock high, and the next increment makes it low again.
