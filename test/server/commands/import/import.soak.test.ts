@@ -419,6 +419,31 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
     },
   );
 
+  test(
+    `after the upgrade, repeating an import of the last release adds nothing, and a copy of that directory is still refused${lastReleaseSuffix}`,
+    { skip: !hasEtcd || !hasLastRelease },
+    async () => {
+      storeAt(etcd.endpoint);
+      const last = serverOf('last');
+      const original = join(temporaryDirectory(), 'data');
+      const args = ['--port', '0', '--data-dir', original];
+      const server = await startServer({ isBare: true, dataDir: original, args, ...last });
+      await server.increment('x', 100);
+      await server.kill('SIGTERM');
+      const copy = await copyOf(original);
+      expect((await run(last.launcher ?? '', ['import', '--from', copy, '--store', store])).status).toBe(0);
+
+      const upgraded = await onEtcd();
+      expect(await upgraded.increment('x', 1)).toBe(101);
+      expect(await importFrom(original)).toMatchObject({
+        status: 1,
+        stderr: expect.stringContaining('another copy'),
+      });
+      expect((await importFrom(copy)).status).toBe(0);
+      expect(await values()).toEqual({ x: 101 });
+    },
+  );
+
   /** Enough keys to fill several entries of the log. */
   const MANY = Array.from({ length: 2100 }, (_, n) => `key-${n}-${'x'.repeat(150)}`);
   const addMany = async (server: ServerProcess): Promise<void> => {

@@ -142,6 +142,8 @@ test('visitors of many counters under a views prefix do not evict those of a lik
   };
   await likeAgain();
   for (let n = 0; n < 600; n++) {
+    // The visitors of views are forgotten by the hour.
+    if (n % 10 === 0) await sim.pass(3_600_000);
     await like(sim, `visitor ${n}`, `views/${n}`);
     if (n % 200 !== 199) continue;
     await likeAgain();
@@ -150,7 +152,9 @@ test('visitors of many counters under a views prefix do not evict those of a lik
     await likeAgain();
   }
   expect(sim.files.names()).not.toContain('counters-000001.log');
-  expect(sim.store.statistics.visitors).toBeLessThanOrEqual(100);
+  expect(sim.store.statistics.visitors).toBe(100);
+  // The most recent viewers are remembered too.
+  expect(await like(sim, 'visitor 599', 'views/599')).toEqual([1]);
   const copy = new MemoryFiles();
   await sim.run(restoreBackup(sim.store.backup(), copy));
   sim = await SimDiskStore.begin(copy, { clock: sim.clock, ...options });
