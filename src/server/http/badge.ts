@@ -164,8 +164,9 @@ export const countView = route('GET /views/{key}.svg', {
         'a view cannot create a new counter, because half of --max-counters is in use',
       );
     }
-    // On etcd, another server's --count-views can be in effect, under which this is no counter of views. `maxAmount`
-    // then keeps strangers from the last tenth of --max-visitors, as it does for a page's token.
+    // Servers on etcd share the --count-views that was written last. If that value lacks this key's prefix, the store
+    // keeps the visitor for the whole window. A request with `maxAmount` can only fill nine tenths of --max-visitors, so
+    // strangers still cannot take the room that is reserved for programs.
     const value = isView
       ? valueAfter(await store.increment([{ key, amount: 1, once, maxAmount: 1 }]))
       : (await store.read(key)).value;

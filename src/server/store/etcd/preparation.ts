@@ -96,7 +96,10 @@ export class Preparation {
     return undefined;
   }
 
-  /** Any entry of this server switches the log. Its limits are the entry that it would have to write next anyway. */
+  /**
+   * Switches the log by appending an entry in the current format. The type of that entry does not matter, so the server
+   * appends its limits, which it has to write anyway.
+   */
   async #switchFormat(): Promise<void> {
     await this.#log.append({ type: 'limits', limits: limitsFrom(this.#options.limits) });
     this.#options.info(
