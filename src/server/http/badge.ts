@@ -165,8 +165,8 @@ export const countView = route('GET /views/{key}.svg', {
       );
     }
     // Servers on etcd share the --count-views that was written last. If that value lacks this key's prefix, the store
-    // keeps the visitor for the whole window. A request with `maxAmount` can only fill nine tenths of --max-visitors, so
-    // strangers still cannot take the room that is reserved for programs.
+    // keeps the visitor for the whole window, and the visitor takes room in --max-visitors. A request with `maxAmount`
+    // can only fill nine tenths of that limit, so strangers still cannot take the room that is reserved for programs.
     const value = isView
       ? valueAfter(await store.increment([{ key, amount: 1, once, maxAmount: 1 }]))
       : (await store.read(key)).value;
