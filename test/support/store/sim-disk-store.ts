@@ -73,7 +73,8 @@ export class SimDiskStore {
     const own = sim.#gate.behind(sim.#lifetime);
     const record = (lines: string[], text: string): void => {
       lines.push(text);
-      if (mayBeReplaced === true || !text.includes('replaced')) return;
+      // The link to the guide, `#a-missing-or-replaced-directory`, also appears for a missing directory.
+      if (mayBeReplaced === true || !text.includes(' replaced')) return;
       // An uncaught error fails the run, whereas the store might catch an error from its callback.
       queueMicrotask(() => {
         throw new Error(`the store takes its own directory for a replaced one: ${text}`);

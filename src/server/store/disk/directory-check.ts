@@ -33,10 +33,10 @@
  *   leaves such a file, which recovery discards but does not delete. The file has no counts.
  * - An error such as EIO or EACCES. It does not show that our directory is back either, so an earlier finding stands.
  *
- * A missing or replaced directory makes the log fail until a repair finds our directory again. Once the server has found
- * its directory replaced, it changes no snapshot or segment there, and saves its counts beside them (see rescue.ts).
- * A directory that only lacks our log has no other log to protect, so the last snapshot of a clean stop saves the counts
- * into it.
+ * A missing or replaced directory makes the log fail until a repair finds our directory again. Meanwhile, the server
+ * saves its counts there in a file of their own (see rescue.ts). Once it has found its directory replaced, it changes no
+ * snapshot or segment there. A directory that only lacks our log has no other log to protect, so the last snapshot of a
+ * clean stop saves the counts into it.
  */
 import { DecodeError, NewerVersionError } from '../../../common/runtime/decode.ts';
 import type { Files } from '../../../common/runtime/files.ts';
@@ -63,13 +63,6 @@ export class DirectoryError extends Error {
     super(ADVICE[kind]);
     this.kind = kind;
     this.evidence = `${segmentName(segment)} ${finding}`;
-  }
-}
-
-/** The open segment has been deleted, moved or cut short, so the server's memory may hold the only copy of its counts. */
-export class LostLogError extends DirectoryError {
-  constructor(segment: number) {
-    super('missing', segment, 'has been deleted, moved or truncated');
   }
 }
 
@@ -131,7 +124,8 @@ export class DirectoryCheck {
     if (namedBytes === bytes) return undefined;
     const found = await this.inspect(newest, undefined);
     if (found?.kind === 'replaced') return found;
-    return namedBytes < bytes ? new LostLogError(newest) : undefined;
+    if (namedBytes > bytes) return undefined;
+    return new DirectoryError('missing', newest, 'has been deleted, moved or truncated');
   }
 
   /** Whether a rotation can skip `inspect`. `newest` is the number of our newest segment. Never rejects. */

@@ -54,7 +54,7 @@ import type {
 } from '../store.ts';
 import { roomWarning, usedRoom, type Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
-import { DirectoryError, LostLogError } from './directory-check.ts';
+import { DirectoryError } from './directory-check.ts';
 import { GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
 import {
   checkSources,
@@ -649,19 +649,17 @@ export class DiskStore implements Store {
       this.#directoryError = undefined;
       this.#stop(error, isFull(error) ? 'is full' : 'has failed');
     }
-    // A lost log is repaired at once if a complete copy has taken its place. Otherwise the counts have to be rescued.
-    if (isFirst) this.#repairLater(error instanceof LostLogError ? 0 : RETRY_MS);
+    // Memory may hold the only copy of the counts, and they are only rescued once a repair has failed.
+    if (isFirst) this.#repairLater(error instanceof DirectoryError ? 0 : RETRY_MS);
   }
 
-  /** Makes the store read-only because its directory is missing or replaced, and rescues the counts if it is replaced. */
+  /** Makes the store read-only because its directory is missing or replaced. */
   #loseDirectory(error: DirectoryError): void {
     const isNew = error.kind !== this.#directoryError?.kind;
     this.#directoryError = error;
     if (isNew) this.#groupCommit.fail(new ApiError('read_only', error.message));
     // The advice would come too late for a server that is stopping, which saves its counts and logs the result instead.
-    if (this.#isClosing) return;
-    if (isNew) this.#options.onFailure(error, error.message);
-    if (error.kind === 'replaced') this.#rescue.keepSaved();
+    if (isNew && !this.#isClosing) this.#options.onFailure(error, error.message);
   }
 
   /** Makes the store read-only. `why` completes the sentence "the disk …" in the error that clients get. */
@@ -680,14 +678,14 @@ export class DiskStore implements Store {
 
   /**
    * Tries to make the write-ahead log usable again, and resumes if that works. The counters need no repair, because
-   * memory holds only changes that were committed.
+   * memory holds only changes that were committed. If the directory stays missing or replaced, this rescues the counts.
    */
   async #repairLog(): Promise<void> {
     try {
       await this.#log.renew();
     } catch (error) {
       this.#fail(error);
-      if (this.#directoryError instanceof LostLogError && !this.#isClosing) this.#rescue.keepSaved();
+      if (this.#directoryError !== undefined && !this.#isClosing) this.#rescue.keepSaved();
       this.#repairLater();
       return;
     }

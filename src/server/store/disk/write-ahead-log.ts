@@ -36,7 +36,7 @@ import assert from 'node:assert';
 import { type Identity, noteOutgrown } from '../../../common/crdt/replica-id.ts';
 import { asError } from '../../../common/runtime/error.ts';
 import { type AppendFile, type Files, orClose } from '../../../common/runtime/files.ts';
-import { DirectoryCheck, type DirectoryError } from './directory-check.ts';
+import { DirectoryCheck, DirectoryError } from './directory-check.ts';
 import { encodeFrame } from './frame.ts';
 import { encodeRecord, FORMAT, type LogRecord, type SegmentHead, type Snapshot } from './record.ts';
 import { contentWith, emptyContent, type Segment, segmentName } from './segment.ts';
@@ -145,7 +145,7 @@ async function writeSegment(
 
 /**
  * Reads a segment's file, and yields the frames after its head, up to the last record that was successfully appended.
- * If `isChecked` is true, rejects when the file's checksum differs from the checksum of what was written.
+ * If `isChecked` is true, rejects when the file differs from what was written, with a DirectoryError if it is shorter.
  */
 async function* restOf(
   files: Files,
@@ -160,6 +160,8 @@ async function* restOf(
     read = isChecked ? contentWith(read, bytes) : { ...read, bytes: read.bytes + bytes.length };
     if (read.bytes === content.bytes) break;
   }
+  if (isChecked && read.bytes < content.bytes)
+    throw new DirectoryError('missing', head.number, 'has been truncated');
   if (isChecked && read.crc32 !== content.crc32)
     throw new Error(`${name} does not match the checksum of what was written to it`);
 }

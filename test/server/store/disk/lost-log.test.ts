@@ -7,10 +7,9 @@ import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 const LOG = 'counters-000001.log';
 
 /** Starts a store whose counter `n` has the value 1, and whose next snapshot is at least half a second away. */
-async function begin() {
+async function begin(options = {}) {
   const files = new MemoryFiles();
-  // The line that names a rescued file links to the guide for a replaced directory.
-  const sim = await SimDiskStore.begin(files, { mayBeReplaced: true });
+  const sim = await SimDiskStore.begin(files, options);
   await sim.run(sim.add('n'));
   return { sim, files };
 }
@@ -54,6 +53,22 @@ describe.each(Object.entries(accidents))('if the open log is %s', (_, damage) =>
     expect(await rescuedValue(sim, files.crash(nothing))).toBe(1);
   });
 
+  test('if the open log is lost while the disk is full, the next repair reports that once, and saves the counts in a rescued file', async () => {
+    const { sim, files } = await begin();
+    files.fail('append', new DiskError('ENOSPC'));
+    await sim.run(sim.add('n'));
+    damage(files);
+    await sim.pass(2010);
+    expect(await rescuedValue(sim, files.crash(nothing))).toBe(1);
+    await sim.pass(60_000);
+    expect([...sim.explanations, ...sim.warnings]).toEqual([
+      expect.stringContaining('is full'),
+      expect.stringContaining('log file is missing'),
+      expect.stringContaining('counts are saved in data/rescued-'),
+    ]);
+    expect(sim.store.statistics.fault?.message).toMatch(/log file is missing/);
+  });
+
   test.each([0, 10_000])(
     'if the open log is lost, a clean stop after %i ms saves the counts, and the retry of the refused increment then counts once',
     async (waitMs) => {
@@ -65,6 +80,23 @@ describe.each(Object.entries(accidents))('if the open log is %s', (_, damage) =>
       expect(files.names().filter((name) => name.startsWith('rescued-'))).toEqual([]);
       const next = await SimDiskStore.begin(files.crash(nothing));
       expect([next.value('n'), await next.run(next.add('n', 1, 'a key'))]).toEqual([1, 2]);
+    },
+  );
+});
+
+describe('if the open log is deleted, and no increment follows', () => {
+  test.each(['sync counters.json.tmp', 'rename counters.json.tmp', 'syncDirectory'])(
+    'a snapshot that was about to "%s" notices the loss, and the store rescues the increments that the snapshot lacks',
+    async (operation) => {
+      const { sim, files } = await begin();
+      const release = files.hold(operation);
+      await sim.pass(1000);
+      expect(await sim.run(sim.add('n'))).toBe(2);
+      files.delete(LOG);
+      release();
+      await sim.pass(10);
+      expect(JSON.parse(files.bytes('counters.json').toString())).toEqual({ n: { 'node-1': 1 } });
+      expect(await rescuedValue(sim, files.crash(nothing))).toBe(2);
     },
   );
 });
@@ -84,7 +116,7 @@ test('if a complete copy takes the place of the open log, the store continues in
 test('if a longer log of another server overwrites the open log, the next increment finds the directory replaced', async () => {
   const other = await begin();
   for (let n = 0; n < 5; n++) await other.sim.run(other.sim.add('other'));
-  const { sim, files } = await begin();
+  const { sim, files } = await begin({ mayBeReplaced: true });
   files.put(LOG, other.files.bytes(LOG));
   expect(await sim.run(sim.add('n'))).toBe('unknown_outcome');
   await sim.pass(10);

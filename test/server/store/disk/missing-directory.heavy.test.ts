@@ -6,6 +6,7 @@ import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-f
 import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 const ADVICE = /data directory .* missing.* put it back.* backup.* before you stop/;
+const NOT_RESCUED = expect.stringMatching(/cannot be saved in the data directory .* Take a backup/);
 const REASSURANCE = 'No increments are lost';
 
 /** Files whose directory can be moved away. As on a real system, the files that are open can still be written. */
@@ -75,7 +76,7 @@ test.each([
       await sim.pass(15_000);
       expect(await sim.run(sim.add('n')), `step ${step}`).toBe('read_only');
       expect(sim.failures.map(String)).toEqual([expect.stringMatching(ADVICE)]);
-      expect(sim.warnings).toEqual([]);
+      expect(sim.warnings).toEqual([NOT_RESCUED]);
       const before = run.acknowledged;
       expect([sim.value('n'), await valueInBackup(sim)]).toEqual([before, before]);
 
@@ -83,7 +84,12 @@ test.each([
       await sim.pass(5000);
       await run.endLoad();
       expect(run.acknowledged).toBeGreaterThan(before);
-      expect(sim.warnings).toEqual(['the data directory is back: increments are stored again']);
+      // If the directory returns just after a repair has failed, it gets a rescued file, which the next snapshot deletes.
+      expect(sim.warnings.filter((line) => !line.includes('data/rescued-'))).toEqual([
+        NOT_RESCUED,
+        'the data directory is back: increments are stored again',
+      ]);
+      expect(files.names().filter((name) => name.startsWith('rescu'))).toEqual([]);
       expect((await SimDiskStore.begin(files.crash(nothing))).value('n')).toBe(run.acknowledged);
     }
   },
@@ -97,13 +103,16 @@ describe('a store with one increment that no snapshot has yet', () => {
     return { sim, files };
   }
 
-  test('refuses increments if its directory is replaced by an empty one, and leaves only a snapshot of its counts there', async () => {
+  test('refuses increments if its directory is replaced by an empty one, and leaves only a snapshot and a rescued file there', async () => {
     const { sim, files } = await begin();
     for (const name of files.names()) files.delete(name);
     await sim.pass(60_000);
     expect(await sim.run(sim.add('n'))).toBe('read_only');
     expect(sim.failures.map(String)).toEqual([expect.stringMatching(ADVICE)]);
-    expect([files.names(), await valueInBackup(sim)]).toEqual([['counters.json'], 1]);
+    expect([files.names(), await valueInBackup(sim)]).toEqual([
+      ['counters.json', expect.stringMatching(/^rescued-/)],
+      1,
+    ]);
     expect(JSON.parse(files.bytes('counters.json').toString())).toEqual({ n: { 'node-1': 1 } });
   });
 
@@ -146,12 +155,13 @@ describe('a store with one increment that no snapshot has yet', () => {
         files.code = undefined;
         await sim.run(sim.store.close());
         const saved = expect.stringContaining('all counts saved in the data directory data');
-        const hasNoticed = missingMs > 0 || !['the original', 'an older copy'].includes(found);
+        const isNoticedAtStop = !['the original', 'an older copy'].includes(found);
+        const atStop = isNoticedAtStop ? [saved] : [];
         const next = await SimDiskStore.begin(files.crash(nothing));
         expect([next.value('n'), await next.run(next.add('n', 1, 'a key')), sim.warnings]).toEqual([
           2,
           2,
-          hasNoticed ? [saved] : [],
+          missingMs > 0 ? [NOT_RESCUED, saved] : atStop,
         ]);
       },
     );
@@ -193,19 +203,7 @@ describe('a store with one increment that no snapshot has yet', () => {
     expect([...sim.explanations, ...sim.warnings]).toEqual([
       expect.stringContaining('is full'),
       expect.stringMatching(ADVICE),
-    ]);
-    expect(sim.store.statistics.fault?.message).toMatch(ADVICE);
-  });
-
-  test('logs only once that its log is missing if that file is deleted to make room on a full disk', async () => {
-    const { sim, files } = await begin();
-    files.fail('append', new DiskError('ENOSPC'));
-    await sim.run(sim.add('n'));
-    files.delete('counters-000001.log');
-    await sim.pass(60_000);
-    expect([...sim.explanations, ...sim.warnings]).toEqual([
-      expect.stringContaining('is full'),
-      expect.stringMatching(ADVICE),
+      NOT_RESCUED,
     ]);
     expect(sim.store.statistics.fault?.message).toMatch(ADVICE);
   });

@@ -58,13 +58,17 @@ describe('a repair after a failed write', () => {
     return { files, log };
   }
 
-  test.each<[what: string, damage: (bytes: Buffer) => Buffer]>([
-    ['has changed', (bytes) => Buffer.from(bytes.toString().replace('"a"', '"b"'))],
-    ['is missing', (bytes) => bytes.subarray(0, bytes.indexOf('\n') + 1)],
-  ])('is refused if an acknowledged record %s in the old file', async (_, damage) => {
+  test.each<[what: string, damage: (bytes: Buffer) => Buffer, reason: string]>([
+    [
+      'has changed',
+      (bytes) => Buffer.from(bytes.toString().replace('"a"', '"b"')),
+      'does not match the checksum',
+    ],
+    ['is missing', (bytes) => bytes.subarray(0, bytes.indexOf('\n') + 1), 'log file is missing'],
+  ])('is refused if an acknowledged record %s in the old file', async (_, damage, reason) => {
     const { files, log } = await failed();
     files.put(LOG, damage(files.bytes(LOG)));
-    await expect(log.renew()).rejects.toThrow('does not match the checksum');
+    await expect(log.renew()).rejects.toThrow(reason);
     await expect(log.append(recordOf('c'))).rejects.toThrow('EIO');
   });
 
