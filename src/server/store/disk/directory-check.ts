@@ -6,7 +6,8 @@
  *
  * - The directory is *replaced* if a segment in it has a valid head that is not ours. A head is ours if this process has
  *   written it, or has found it in an older segment at its start, and has not deleted that segment since.
- * - Otherwise it is *missing* if it does not exist, or has no file with the name of our newest segment.
+ * - Otherwise it is *missing* if it does not exist, or has no file with the name of our newest segment, or that file is
+ *   shorter than what we have written to it. A repair reads the whole file, so it also notices that its bytes differ.
  * - Otherwise it is *ours*.
  *
  * A head contains the fingerprint of the file that it was written to, and every start rewrites the head of the newest
@@ -33,10 +34,10 @@
  *   leaves such a file, which recovery discards but does not delete. The file has no counts.
  * - An error such as EIO or EACCES. It does not show that our directory is back either, so an earlier finding stands.
  *
- * A missing or replaced directory makes the log fail until a repair finds our directory again. Meanwhile, the server
- * saves its counts there in a file of their own (see rescue.ts). Once it has found its directory replaced, it changes no
- * snapshot or segment there. A directory that only lacks our log has no other log to protect, so the last snapshot of a
- * clean stop saves the counts into it.
+ * A missing or replaced directory makes the log fail until a repair finds our directory again. Until then, the server
+ * keeps its counts in a separate file in whichever directory is at its path (see rescue.ts). Once it has found its
+ * directory replaced, it changes no snapshot or segment there. A directory that only lacks our log has no other log to
+ * protect, so the last snapshot of a clean stop saves the counts into it.
  */
 import { DecodeError, NewerVersionError } from '../../../common/runtime/decode.ts';
 import type { Files } from '../../../common/runtime/files.ts';
@@ -51,7 +52,7 @@ const ADVICE = {
     'the data directory has been replaced: put the original back, or if the server does not resume, take a backup with GET /backup before you stop it',
 };
 
-const FINDINGS = { missing: 'is missing from the data directory', replaced: 'belongs to another log' };
+const FINDINGS = { missing: 'has been deleted, moved or truncated', replaced: 'belongs to another log' };
 
 /** The data directory is missing or replaced. Clients see the message, so it contains no path. */
 export class DirectoryError extends Error {
@@ -91,12 +92,18 @@ export class DirectoryCheck {
   }
 
   /**
-   * Resolves with undefined if the directory is ours, and never rejects. `newest` is the number of our newest segment.
-   * `earlier` is the previous finding, which is returned again if it still stands.
+   * Resolves with undefined if the directory is ours, and never rejects. `newest` is the number of our newest segment,
+   * and `bytes` its length. `earlier` is the previous finding, which is returned again if it still stands.
    */
-  async inspect(newest: number, earlier: DirectoryError | undefined): Promise<DirectoryError | undefined> {
+  async inspect(
+    newest: number,
+    bytes: number,
+    earlier: DirectoryError | undefined,
+  ): Promise<DirectoryError | undefined> {
     const finding = (kind: DirectoryError['kind'], segment: number): DirectoryError =>
       earlier?.kind === kind ? earlier : new DirectoryError(kind, segment);
+    // The length is read before anything is awaited, because a repair can put a new file in the segment's place.
+    const isShort = (this.#lengthOf(newest) ?? bytes) < bytes;
     let numbers: number[];
     try {
       numbers = (await this.#files.list()).map(segmentNumber).filter((number) => number !== undefined);
@@ -107,7 +114,7 @@ export class DirectoryCheck {
       const isReplaced = await this.#provesAnotherLog(number).catch(() => earlier?.kind === 'replaced');
       if (isReplaced) return finding('replaced', number);
     }
-    return numbers.includes(newest) ? undefined : finding('missing', newest);
+    return numbers.includes(newest) && !isShort ? undefined : finding('missing', newest);
   }
 
   /**
@@ -115,17 +122,11 @@ export class DirectoryCheck {
    * `newest` is the number of that segment. Never rejects.
    */
   async inspectCommit(newest: number, bytes: number): Promise<DirectoryError | undefined> {
-    let namedBytes: number;
-    try {
-      namedBytes = this.#files.sizeOf(segmentName(newest)) ?? 0;
-    } catch {
-      return undefined;
-    }
+    const namedBytes = this.#lengthOf(newest) ?? bytes;
     if (namedBytes === bytes) return undefined;
-    const found = await this.inspect(newest, undefined);
+    const found = await this.inspect(newest, bytes, undefined);
     if (found?.kind === 'replaced') return found;
-    if (namedBytes > bytes) return undefined;
-    return new DirectoryError('missing', newest, 'has been deleted, moved or truncated');
+    return namedBytes < bytes ? new DirectoryError('missing', newest) : undefined;
   }
 
   /** Whether a rotation can skip `inspect`. `newest` is the number of our newest segment. Never rejects. */
@@ -135,6 +136,15 @@ export class DirectoryCheck {
       return !names.includes(segmentName(newest + 1)) && (await this.#beginsLikeOurs(newest));
     } catch {
       return false;
+    }
+  }
+
+  /** Returns the length of the file with a segment's name: 0 if there is no such file, and undefined after an error. */
+  #lengthOf(number: number): number | undefined {
+    try {
+      return this.#files.sizeOf(segmentName(number)) ?? 0;
+    } catch {
+      return undefined;
     }
   }
 

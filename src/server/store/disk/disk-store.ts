@@ -517,26 +517,25 @@ export class DiskStore implements Store {
           `stopping with all counts saved in the data directory ${path}, which was found ${problem.kind} during this run`,
         );
     } catch (error) {
-      if (error instanceof DirectoryError && error.kind === 'replaced') return this.#rescueAtStop(error);
-      const failure = found ?? this.#log.failure;
-      if (failure !== undefined) this.#fail(failure);
-      if (problem === undefined && this.#directoryError === undefined) this.#snapshotter.warnOf(error);
-      else this.#reportUnsaved(error);
+      const loss = error instanceof DirectoryError ? error : problem;
+      if (loss !== undefined) return this.#rescueAtStop(loss);
+      if (this.#log.failure !== undefined) this.#fail(this.#log.failure);
+      this.#snapshotter.warnOf(error);
     }
   }
 
-  async #rescueAtStop(replaced: DirectoryError): Promise<void> {
+  async #rescueAtStop(loss: DirectoryError): Promise<void> {
     const { warn } = this.#options;
     if (this.#counters.size === 0)
       return warn(
-        'stopping with no counts to save: the data directory has been replaced, and keeps its counts',
+        `stopping with no counts to save: the data directory was found ${loss.kind}, and keeps any counts that it has`,
       );
-    this.#fail(replaced);
+    this.#fail(loss);
     // A deleted segment takes up space for as long as it is open, and the rescue may need that space.
     await this.#log.close().catch(() => {});
     await this.#rescue.save().then(
       ({ path }) =>
-        warn(`stopping with all counts saved in ${path}, because the data directory has been replaced`),
+        warn(`stopping with all counts saved in ${path}, because the data directory was found ${loss.kind}`),
       (error: unknown) => this.#reportUnsaved(error),
     );
   }
@@ -649,8 +648,10 @@ export class DiskStore implements Store {
       this.#directoryError = undefined;
       this.#stop(error, isFull(error) ? 'is full' : 'has failed');
     }
-    // Memory may hold the only copy of the counts, and they are only rescued once a repair has failed.
+    // If the directory is missing or replaced, memory may hold the only copy of the counts. A repair is tried at once,
+    // because it succeeds if a complete copy has taken the log's place. Any further failure rescues the counts.
     if (isFirst) this.#repairLater(error instanceof DirectoryError ? 0 : RETRY_MS);
+    else if (this.#directoryError !== undefined && !this.#isClosing) this.#rescue.keepSaved();
   }
 
   /** Makes the store read-only because its directory is missing or replaced. */
@@ -678,20 +679,21 @@ export class DiskStore implements Store {
 
   /**
    * Tries to make the write-ahead log usable again, and resumes if that works. The counters need no repair, because
-   * memory holds only changes that were committed. If the directory stays missing or replaced, this rescues the counts.
+   * memory holds only changes that were committed.
    */
   async #repairLog(): Promise<void> {
     try {
       await this.#log.renew();
     } catch (error) {
       this.#fail(error);
-      if (this.#directoryError !== undefined && !this.#isClosing) this.#rescue.keepSaved();
       this.#repairLater();
       return;
     }
     this.#retry = undefined;
     this.#resume(this.#directoryError === undefined ? 'the disk works again' : 'the data directory is back');
     this.#directoryError = undefined;
+    // A rescued file becomes outdated now, and would block the next start. Only a snapshot deletes that file.
+    if (this.#rescue.mayHaveFile) this.#snapshotter.hurry();
   }
 
   /**

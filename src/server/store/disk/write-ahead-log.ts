@@ -107,7 +107,13 @@ async function writeIncomplete(files: Files, contentOf: ContentOf): Promise<Appe
     await earlier;
     await file.sync();
   };
-  await orClose(file, write());
+  try {
+    await orClose(file, write());
+  } catch (error) {
+    // The fragment may have filled the disk, and a rescue may need that room.
+    await files.remove(INCOMPLETE).catch(() => {});
+    throw error;
+  }
   return file;
 }
 
@@ -145,7 +151,7 @@ async function writeSegment(
 
 /**
  * Reads a segment's file, and yields the frames after its head, up to the last record that was successfully appended.
- * If `isChecked` is true, rejects when the file differs from what was written, with a DirectoryError if it is shorter.
+ * If `isChecked` is true, rejects with a DirectoryError when the file's checksum differs from that of what was written.
  */
 async function* restOf(
   files: Files,
@@ -160,10 +166,8 @@ async function* restOf(
     read = isChecked ? contentWith(read, bytes) : { ...read, bytes: read.bytes + bytes.length };
     if (read.bytes === content.bytes) break;
   }
-  if (isChecked && read.bytes < content.bytes)
-    throw new DirectoryError('missing', head.number, 'has been truncated');
   if (isChecked && read.crc32 !== content.crc32)
-    throw new Error(`${name} does not match the checksum of what was written to it`);
+    throw new DirectoryError('missing', head.number, 'does not match what was written to it');
 }
 
 /**
@@ -397,7 +401,9 @@ export class WriteAheadLog {
   }
 
   #inspect(): Promise<DirectoryError | undefined> {
-    return this.#directory.inspect(this.newest, this.#directoryError);
+    // While `#renewed` is set, the file can be the old one or its copy, whose head can have another length.
+    const bytes = Math.min(this.#log.newest.content.bytes, this.#renewed?.newest.content.bytes ?? Infinity);
+    return this.#directory.inspect(this.newest, bytes, this.#directoryError);
   }
 
   /** Closes the newest segment, even if the log has failed. */

@@ -1,16 +1,41 @@
 /** Tests a store whose open log is deleted, truncated or replaced while it runs. */
 import { describe, expect, test } from 'vitest';
+import type { Inode } from '../../../../src/server/simulation/files.ts';
 import { restoreBackup } from '../../../../src/server/store/disk/backup.ts';
 import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 const LOG = 'counters-000001.log';
+const RESCUED = expect.stringContaining('counts are saved in data/rescued-');
+
+/** Files that can only hold `capacity` bytes in all. As on a real disk, a write that fails fills the room that is left. */
+class SmallDisk extends MemoryFiles {
+  capacity = Infinity;
+
+  get used(): number {
+    return this.names().reduce((sum, name) => sum + this.bytes(name).length, 0);
+  }
+
+  protected override async append(inode: Inode, bytes: Buffer): Promise<void> {
+    const room = Math.max(0, this.capacity - this.used);
+    await super.append(inode, bytes.subarray(0, room));
+    if (bytes.length > room) throw new DiskError('ENOSPC');
+  }
+}
 
 /** Starts a store whose counter `n` has the value 1, and whose next snapshot is at least half a second away. */
 async function begin(options = {}) {
-  const files = new MemoryFiles();
+  const files = new SmallDisk();
   const sim = await SimDiskStore.begin(files, options);
   await sim.run(sim.add('n'));
+  return { sim, files };
+}
+
+/** Like `begin`, but a further increment has just failed on a full disk. The first repair is 2 s away. */
+async function afterFullDisk(options = {}) {
+  const { sim, files } = await begin(options);
+  files.capacity = files.used;
+  expect(await sim.run(sim.add('n'))).toBe('unknown_outcome');
   return { sim, files };
 }
 
@@ -53,20 +78,54 @@ describe.each(Object.entries(accidents))('if the open log is %s', (_, damage) =>
     expect(await rescuedValue(sim, files.crash(nothing))).toBe(1);
   });
 
-  test('if the open log is lost while the disk is full, the next repair reports that once, and saves the counts in a rescued file', async () => {
-    const { sim, files } = await begin();
-    files.fail('append', new DiskError('ENOSPC'));
-    await sim.run(sim.add('n'));
-    damage(files);
+  test('if the open log is lost after a failed write, the next repair reports that once, and rescues the counts even on a nearly full disk', async () => {
+    const { sim, files } = await afterFullDisk();
+    files.capacity += 10_000;
+    // This repair fails, and must not keep the room that it has tried to fill.
     await sim.pass(2010);
+    damage(files);
+    await sim.pass(2000);
     expect(await rescuedValue(sim, files.crash(nothing))).toBe(1);
     await sim.pass(60_000);
-    expect([...sim.explanations, ...sim.warnings]).toEqual([
+    expect([...sim.explanations, ...sim.warnings.filter((line) => line.includes('rescued-'))]).toEqual([
       expect.stringContaining('is full'),
       expect.stringContaining('log file is missing'),
-      expect.stringContaining('counts are saved in data/rescued-'),
+      RESCUED,
     ]);
     expect(sim.store.statistics.fault?.message).toMatch(/log file is missing/);
+  });
+
+  test.each([
+    ['before the next repair', 0],
+    ['during the rescue', 2010],
+    ['after the rescue', 10_000],
+  ])(
+    'if the open log is lost after a failed write, a clean stop %s ends with the counts in a rescued file, and names that file',
+    async (_when, waitMs) => {
+      const { sim, files } = await afterFullDisk();
+      files.capacity = Infinity;
+      damage(files);
+      sim.clock.after(2200, files.hold('sync rescuing'));
+      await sim.pass(waitMs);
+      await sim.run(sim.store.close());
+      expect(await rescuedValue(sim, files.crash(nothing))).toBe(1);
+      expect(sim.warnings).toEqual([
+        ...(waitMs > 0 ? [RESCUED] : []),
+        expect.stringContaining('stopping with all counts saved in data/rescued-'),
+      ]);
+      expect(sim.explanations.join()).not.toContain('not saved');
+    },
+  );
+
+  test('if the open log is lost, and no increment follows, the next snapshot notices that, and the store rescues its counts', async () => {
+    const { sim, files } = await begin();
+    const release = files.hold('rename counters.json.tmp');
+    await sim.pass(1000);
+    expect(await sim.run(sim.add('n'))).toBe(2);
+    damage(files);
+    release();
+    await sim.pass(10);
+    expect(await rescuedValue(sim, files.crash(nothing))).toBe(2);
   });
 
   test.each([0, 10_000])(
@@ -84,21 +143,85 @@ describe.each(Object.entries(accidents))('if the open log is %s', (_, damage) =>
   );
 });
 
-describe('if the open log is deleted, and no increment follows', () => {
-  test.each(['sync counters.json.tmp', 'rename counters.json.tmp', 'syncDirectory'])(
-    'a snapshot that was about to "%s" notices the loss, and the store rescues the increments that the snapshot lacks',
-    async (operation) => {
-      const { sim, files } = await begin();
-      const release = files.hold(operation);
-      await sim.pass(1000);
-      expect(await sim.run(sim.add('n'))).toBe(2);
-      files.delete(LOG);
-      release();
-      await sim.pass(10);
-      expect(JSON.parse(files.bytes('counters.json').toString())).toEqual({ n: { 'node-1': 1 } });
-      expect(await rescuedValue(sim, files.crash(nothing))).toBe(2);
-    },
-  );
+test('if a repair finds that the log has the right length but other bytes, the store reports that and rescues its counts', async () => {
+  const { sim, files } = await afterFullDisk();
+  files.capacity = Infinity;
+  files.flip(LOG, 8 * (files.bytes(LOG).length - 2));
+  await sim.pass(2010);
+  expect(sim.failures.at(-1)).toMatchObject({ evidence: `${LOG} does not match what was written to it` });
+  expect(await rescuedValue(sim, files.crash(nothing))).toBe(1);
+});
+
+test('a store whose log is intact writes no rescued file while its repairs fail, or when it stops', async () => {
+  const { sim, files } = await afterFullDisk();
+  files.capacity += 10_000;
+  await sim.pass(60_000);
+  expect(await sim.run(sim.add('n'))).toBe('no_space');
+  await sim.run(sim.store.close());
+  expect(files.operations.filter((operation) => operation.includes('rescu'))).toEqual([]);
+});
+
+test('if a repair hangs, and the directory is then replaced, the store rescues its counts all the same', async () => {
+  const other = await begin();
+  const { sim, files } = await afterFullDisk({ mayBeReplaced: true });
+  files.capacity = Infinity;
+  files.hold('sync counters.log.tmp');
+  await sim.pass(3000);
+  files.put(LOG, other.files.bytes(LOG));
+  await sim.pass(60_000);
+  expect(await rescuedValue(sim, files)).toBe(1);
+});
+
+test.each(['has counted', 'has not counted'])(
+  'if the log comes back to a store that %s in this run, the outdated rescued file is deleted within seconds, so that it does not block the start after a kill',
+  async (history) => {
+    const first = await begin();
+    // With this many counters, the next regular snapshot is over half a minute away.
+    await first.sim.run(
+      first.sim.addAll(Array.from({ length: 900 }, (_, n) => ({ key: `page-${n}`, amount: 1 }))),
+    );
+    await first.sim.run(first.sim.store.close());
+    const files = first.files.clone();
+    const sim = await SimDiskStore.begin(files);
+    if (history === 'has counted') await sim.run(sim.add('page-0'));
+    const log = files.names().find((name) => name.endsWith('.log')) ?? '';
+    const bytes = files.bytes(log);
+    files.delete(log);
+    await sim.run(sim.add('n'));
+    await sim.pass(10);
+    expect(await rescuedValue(sim, files)).toBe(1);
+    files.put(log, bytes);
+    await sim.pass(3000);
+    expect(
+      files
+        .crash(nothing)
+        .names()
+        .filter((name) => name.startsWith('rescued-')),
+    ).toEqual([]);
+    expect(await sim.run(sim.add('n'))).toBe(2);
+  },
+);
+
+test('after a rescue, repairs do not cut short the backoff of snapshots that fail, which may be what fills the disk', async () => {
+  const { sim, files } = await begin();
+  const bytes = files.bytes(LOG);
+  files.delete(LOG);
+  await sim.run(sim.add('n'));
+  await sim.pass(10);
+  files.put(LOG, bytes);
+  let attempts = 0;
+  files.before = async (operation) => {
+    if (operation !== 'create counters.json.tmp') return;
+    attempts++;
+    throw new DiskError('ENOSPC');
+  };
+  for (let repair = 0; repair < 20; repair++) {
+    await sim.pass(3000);
+    files.fail('append counters-0', new DiskError('ENOSPC'));
+    expect(await sim.run(sim.add('n'))).toBe('unknown_outcome');
+  }
+  expect(attempts).toBeGreaterThan(0);
+  expect(attempts).toBeLessThan(8);
 });
 
 test('if a complete copy takes the place of the open log, the store continues in that copy and loses nothing', async () => {

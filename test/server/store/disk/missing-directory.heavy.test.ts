@@ -155,8 +155,7 @@ describe('a store with one increment that no snapshot has yet', () => {
         files.code = undefined;
         await sim.run(sim.store.close());
         const saved = expect.stringContaining('all counts saved in the data directory data');
-        const isNoticedAtStop = !['the original', 'an older copy'].includes(found);
-        const atStop = isNoticedAtStop ? [saved] : [];
+        const atStop = found === 'the original' ? [] : [saved];
         const next = await SimDiskStore.begin(files.crash(nothing));
         expect([next.value('n'), await next.run(next.add('n', 1, 'a key')), sim.warnings]).toEqual([
           2,
@@ -180,7 +179,7 @@ describe('a store with one increment that no snapshot has yet', () => {
       if (operation === 'syncDirectory') await sim.pass(2000);
       files.operations.length = 0;
       await sim.run(sim.store.close());
-      expect(files.operations).toEqual([]);
+      expect(files.operations.filter((each) => each.includes('counters'))).toEqual([]);
     },
   );
 
@@ -217,11 +216,12 @@ describe('a store with one increment that no snapshot has yet', () => {
   });
 
   test.each(['append counters.log.tmp', 'append counters.json.tmp'])(
-    'reports that its counts were not saved if it stops into an emptied directory, and the disk is full at: %s',
+    'reports that its counts were not saved if it stops into an emptied directory, and the disk is full at the rescue and at: %s',
     async (operation) => {
       const { sim, files } = await begin();
       for (const name of files.names()) files.delete(name);
       files.fail(operation, new DiskError('ENOSPC'));
+      files.fail('append rescuing', new DiskError('ENOSPC'));
       await sim.run(sim.store.close());
       expect([sim.store.failure?.code, sim.warnings]).toEqual(['read_only', []]);
       expect(sim.explanations).toEqual([expect.stringContaining('the counts were not saved')]);

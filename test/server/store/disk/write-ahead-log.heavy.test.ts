@@ -62,14 +62,36 @@ describe('a repair after a failed write', () => {
     [
       'has changed',
       (bytes) => Buffer.from(bytes.toString().replace('"a"', '"b"')),
-      'does not match the checksum',
+      'does not match what was written to it',
     ],
-    ['is missing', (bytes) => bytes.subarray(0, bytes.indexOf('\n') + 1), 'log file is missing'],
+    [
+      'is missing',
+      (bytes) => bytes.subarray(0, bytes.indexOf('\n') + 1),
+      'has been deleted, moved or truncated',
+    ],
   ])('is refused if an acknowledged record %s in the old file', async (_, damage, reason) => {
     const { files, log } = await failed();
     files.put(LOG, damage(files.bytes(LOG)));
-    await expect(log.renew()).rejects.toThrow(reason);
-    await expect(log.append(recordOf('c'))).rejects.toThrow('EIO');
+    await expect(log.renew()).rejects.toMatchObject({ kind: 'missing', evidence: `${LOG} ${reason}` });
+    files.operations.length = 0;
+    await expect(log.append(recordOf('c'))).rejects.toThrow(/EIO|is missing/);
+    expect(files.operations).toEqual([]);
+  });
+
+  test('does not take its own shorter copy for a truncated log, if the rename has taken effect although it failed', async () => {
+    const { files, log } = await failed();
+    const [open, rename] = [files.open.bind(files), files.rename.bind(files)];
+    // A fingerprint contains an inode number, which can have fewer digits than that of the old file.
+    files.open = async (name) => ({ ...(await open(name)), fingerprint: '1' });
+    files.rename = async (from, to) => {
+      await rename(from, to);
+      throw new DiskError('EIO');
+    };
+    await expect(log.renew()).rejects.toThrow('EIO');
+    files.rename = rename;
+    await log.renew();
+    await log.append(recordOf('b'));
+    expect(await keysIn(files.crash(nothing))).toEqual(['a', 'b']);
   });
 
   test('succeeds at the third attempt if the first cannot rename its file, and the second cannot create one', async () => {
