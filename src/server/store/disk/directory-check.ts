@@ -7,7 +7,8 @@
  * - The directory is *replaced* if a segment in it has a valid head that is not ours. A head is ours if this process has
  *   written it, or has found it in an older segment at its start, and has not deleted that segment since.
  * - Otherwise it is *missing* if it does not exist, or has no file with the name of our newest segment, or that file is
- *   shorter than what we have written to it. A repair reads the whole file, so it also notices that its bytes differ.
+ *   shorter than what we have written to it. A repair (see write-ahead-log.ts) reads the whole file, so a repair also
+ *   notices if the file's bytes have changed.
  * - Otherwise it is *ours*.
  *
  * A head contains the fingerprint of the file that it was written to, and every start rewrites the head of the newest

@@ -692,8 +692,6 @@ export class DiskStore implements Store {
     this.#retry = undefined;
     this.#resume(this.#directoryError === undefined ? 'the disk works again' : 'the data directory is back');
     this.#directoryError = undefined;
-    // A rescued file becomes outdated now, and would block the next start. Only a snapshot deletes that file.
-    if (this.#rescue.mayHaveFile) this.#snapshotter.hurry();
   }
 
   /**

@@ -114,16 +114,6 @@ export class Snapshotter {
       this.#startIn(Math.max(MIN_DELAY_MS, this.#nextMs - this.#options.clock.nowMs()));
   }
 
-  /** Schedules a snapshot without the usual interval. The backoff after a failed snapshot still applies. */
-  hurry(): void {
-    this.#nextMs = 0;
-    if (this.#failures === 0) {
-      this.#timer?.cancel();
-      this.#timer = undefined;
-    }
-    this.changed();
-  }
-
   #startIn(delayMs: number): void {
     this.#timer = this.#options.clock.after(delayMs, () => this.#start());
   }

@@ -172,58 +172,6 @@ test('if a repair hangs, and the directory is then replaced, the store rescues i
   expect(await rescuedValue(sim, files)).toBe(1);
 });
 
-test.each(['has counted', 'has not counted'])(
-  'if the log comes back to a store that %s in this run, the outdated rescued file is deleted within seconds, so that it does not block the start after a kill',
-  async (history) => {
-    const first = await begin();
-    // With this many counters, the next regular snapshot is over half a minute away.
-    await first.sim.run(
-      first.sim.addAll(Array.from({ length: 900 }, (_, n) => ({ key: `page-${n}`, amount: 1 }))),
-    );
-    await first.sim.run(first.sim.store.close());
-    const files = first.files.clone();
-    const sim = await SimDiskStore.begin(files);
-    if (history === 'has counted') await sim.run(sim.add('page-0'));
-    const log = files.names().find((name) => name.endsWith('.log')) ?? '';
-    const bytes = files.bytes(log);
-    files.delete(log);
-    await sim.run(sim.add('n'));
-    await sim.pass(10);
-    expect(await rescuedValue(sim, files)).toBe(1);
-    files.put(log, bytes);
-    await sim.pass(3000);
-    expect(
-      files
-        .crash(nothing)
-        .names()
-        .filter((name) => name.startsWith('rescued-')),
-    ).toEqual([]);
-    expect(await sim.run(sim.add('n'))).toBe(2);
-  },
-);
-
-test('after a rescue, repairs do not cut short the backoff of snapshots that fail, which may be what fills the disk', async () => {
-  const { sim, files } = await begin();
-  const bytes = files.bytes(LOG);
-  files.delete(LOG);
-  await sim.run(sim.add('n'));
-  await sim.pass(10);
-  files.put(LOG, bytes);
-  let attempts = 0;
-  files.before = async (operation) => {
-    if (operation !== 'create counters.json.tmp') return;
-    attempts++;
-    throw new DiskError('ENOSPC');
-  };
-  for (let repair = 0; repair < 20; repair++) {
-    await sim.pass(3000);
-    files.fail('append counters-0', new DiskError('ENOSPC'));
-    expect(await sim.run(sim.add('n'))).toBe('unknown_outcome');
-  }
-  expect(attempts).toBeGreaterThan(0);
-  expect(attempts).toBeLessThan(8);
-});
-
 test('if a complete copy takes the place of the open log, the store continues in that copy and loses nothing', async () => {
   const { sim, files } = await begin();
   const bytes = files.bytes(LOG);
