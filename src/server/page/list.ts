@@ -96,7 +96,7 @@ export class CounterList {
    * answered that token, so that the page can return to its scroll position.
    */
   forget(): void {
-    section.style.minHeight = `${section.offsetHeight}px`;
+    section.style.setProperty('--kept-height', `${section.offsetHeight}px`);
     this.#held?.clear();
     this.#clear();
     this.#showStatus();
@@ -134,7 +134,7 @@ export class CounterList {
       // Outdated rows are better than none, but not if the token may not list them.
       if (this.isForbidden) this.#clear();
     }
-    if (codeOf(this.#failure) !== 'unauthorized') section.style.minHeight = '';
+    if (codeOf(this.#failure) !== 'unauthorized') section.style.removeProperty('--kept-height');
     const held = this.#held;
     this.#held = undefined;
     for (const counter of held.values()) this.change(counter);

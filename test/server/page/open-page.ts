@@ -138,3 +138,31 @@ export async function holdResponses(page: Page, url: string | RegExp): Promise<H
   });
   return { answered, release };
 }
+
+/**
+ * Holds back the bodies of the successful responses of some routes inside the page. Unlike `holdResponses`, this can
+ * deliver several responses within one frame. The returned function waits for a response of each route that it is given,
+ * and then lets those routes through for good.
+ */
+export async function holdBodies(page: Page, routes: readonly string[]) {
+  await page.evaluate(`{
+    window.heldBodies = new Map(${JSON.stringify(routes)}.map((route) =>
+      [route, { arrived: Promise.withResolvers(), released: Promise.withResolvers() }]));
+    const { text } = Response.prototype;
+    Response.prototype.text = async function () {
+      const body = await text.call(this);
+      for (const [route, { arrived, released }] of heldBodies) {
+        if (!this.ok || !this.url.includes('/' + route)) continue;
+        arrived.resolve();
+        await released.promise;
+      }
+      return body;
+    };
+  }`);
+  return (delivered: readonly string[]): Promise<unknown> =>
+    page.evaluate(`(async () => {
+      const held = ${JSON.stringify(delivered)}.map((route) => heldBodies.get(route));
+      for (const { arrived } of held) await arrived.promise;
+      for (const { released } of held) released.resolve();
+    })()`);
+}

@@ -17,6 +17,7 @@ import {
   settled,
   expectErrors,
   expectKeys,
+  holdBodies,
   holdResponses,
   INCREMENTS,
   LISTS,
@@ -420,23 +421,31 @@ describe.skipIf(!hasChromium)(`a token on the server's page${chromiumSuffix}`, (
     expect(await places()).toEqual(before);
   });
 
-  test('that unlocks the page again brings back the scroll position', async () => {
+  test.each([
+    ['the list arrives before the peers', ['counters?']],
+    ['the peers arrive before the list', ['discovery']],
+    ['the list and the peers arrive in the same frame', ['counters?', 'discovery']],
+  ])('that unlocks the page again brings back the scroll position if %s', async (_, first) => {
     const { server, page, rotate } = await open();
     for (let n = 10; n < 60; n++) await server.increment(`z${n}`, 1, bearer(TOKEN));
     await enter(page, TOKEN);
-    await page.locator('.key[title=z59]').waitFor({ state: 'attached' });
+    const lastRow = page.locator('.key[title=z59]');
+    await lastRow.waitFor({ state: 'attached' });
     const peers = page.getByText('no peers');
     await peers.waitFor();
     await page.evaluate('scrollTo(0, 800)');
     await rotate();
     await expectErrors(page, [NOT_ACCEPTED]);
     await peers.waitFor({ state: 'hidden' });
-    // The peers are above the list, and they come back only after the page has scrolled.
-    const { release } = await holdResponses(page, '**/discovery');
+    // The peers are above the list, and both come back only after the page has scrolled.
+    const deliver = await holdBodies(page, ['counters?', 'discovery']);
     await enterWithKeyboard(page, NEXT_TOKEN);
-    await nextFrame(page);
-    release();
+    for (const routes of [first, ['counters?', 'discovery']]) {
+      await nextFrame(page);
+      await deliver(routes);
+    }
     await peers.waitFor();
+    await lastRow.waitFor({ state: 'attached' });
     await nextFrame(page);
     expect(await page.evaluate('scrollY')).toBe(800);
   });
