@@ -7,6 +7,7 @@ import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
 
 const ADVICE = /data directory .* missing.* put it back.* backup.* before you stop/;
 const NOT_RESCUED = expect.stringMatching(/cannot be saved in the data directory .* Take a backup/);
+const RESCUED = expect.stringContaining('counts are saved in data/rescued-');
 const REASSURANCE = 'No increments are lost';
 
 /** Files whose directory can be moved away. As on a real system, the files that are open can still be written. */
@@ -85,9 +86,10 @@ test.each([
       await run.endLoad();
       expect(run.acknowledged).toBeGreaterThan(before);
       // If the directory returns just after a repair has failed, it gets a rescued file, which the next snapshot deletes.
-      expect(sim.warnings.filter((line) => !line.includes('data/rescued-'))).toEqual([
-        NOT_RESCUED,
-        'the data directory is back: increments are stored again',
+      const back = 'the data directory is back: increments are stored again';
+      expect(sim.warnings).toBeOneOf([
+        [NOT_RESCUED, back],
+        [NOT_RESCUED, RESCUED, back, expect.stringMatching(/^deleted data\/rescued-/)],
       ]);
       expect(files.names().filter((name) => name.startsWith('rescu'))).toEqual([]);
       expect((await SimDiskStore.begin(files.crash(nothing))).value('n')).toBe(run.acknowledged);
@@ -166,9 +168,12 @@ describe('a store with one increment that no snapshot has yet', () => {
     );
   });
 
-  test.each(['append', 'syncDirectory'])(
+  test.each([
+    ['append', ['create rescuing', 'append rescuing', 'sync rescuing', 'rename rescuing', 'syncDirectory']],
+    ['syncDirectory', []],
+  ])(
     'does not write to its old log file at the end if %s has failed besides the loss of the directory',
-    async (operation) => {
+    async (operation, atStop) => {
       const { sim, files } = await begin();
       files.code = 'ENOENT';
       files.fail(operation, new DiskError('EIO'));
@@ -179,7 +184,8 @@ describe('a store with one increment that no snapshot has yet', () => {
       if (operation === 'syncDirectory') await sim.pass(2000);
       files.operations.length = 0;
       await sim.run(sim.store.close());
-      expect(files.operations.filter((each) => each.includes('counters'))).toEqual([]);
+      // The stop only writes a rescued file, unless the failed repair has already done so.
+      expect(files.operations.map((each) => each.replace(/(?<=rescuing).*/, ''))).toEqual(atStop);
     },
   );
 
@@ -203,6 +209,20 @@ describe('a store with one increment that no snapshot has yet', () => {
       expect.stringContaining('is full'),
       expect.stringMatching(ADVICE),
       NOT_RESCUED,
+    ]);
+    expect(sim.store.statistics.fault?.message).toMatch(ADVICE);
+  });
+
+  test('logs only once that its log is missing if that file is deleted to make room on a full disk', async () => {
+    const { sim, files } = await begin();
+    files.fail('append', new DiskError('ENOSPC'));
+    await sim.run(sim.add('n'));
+    files.delete('counters-000001.log');
+    await sim.pass(60_000);
+    expect([...sim.explanations, ...sim.warnings]).toEqual([
+      expect.stringContaining('is full'),
+      expect.stringMatching(ADVICE),
+      RESCUED,
     ]);
     expect(sim.store.statistics.fault?.message).toMatch(ADVICE);
   });

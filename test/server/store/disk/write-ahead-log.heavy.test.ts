@@ -58,23 +58,25 @@ describe('a repair after a failed write', () => {
     return { files, log };
   }
 
-  test.each<[what: string, damage: (bytes: Buffer) => Buffer, reason: string]>([
+  test.each<[what: string, damage: (bytes: Buffer) => Buffer, reason: string, refusal: string]>([
     [
       'has changed',
       (bytes) => Buffer.from(bytes.toString().replace('"a"', '"b"')),
       'does not match what was written to it',
+      'EIO',
     ],
     [
       'is missing',
       (bytes) => bytes.subarray(0, bytes.indexOf('\n') + 1),
       'has been deleted, moved or truncated',
+      'log file is missing',
     ],
-  ])('is refused if an acknowledged record %s in the old file', async (_, damage, reason) => {
+  ])('is refused if an acknowledged record %s in the old file', async (_, damage, reason, refusal) => {
     const { files, log } = await failed();
     files.put(LOG, damage(files.bytes(LOG)));
     await expect(log.renew()).rejects.toMatchObject({ kind: 'missing', evidence: `${LOG} ${reason}` });
     files.operations.length = 0;
-    await expect(log.append(recordOf('c'))).rejects.toThrow(/EIO|is missing/);
+    await expect(log.append(recordOf('c'))).rejects.toThrow(refusal);
     expect(files.operations).toEqual([]);
   });
 
