@@ -147,6 +147,11 @@ export class IdempotencyRecords {
     return this.#byId.size;
   }
 
+  /** The sum of `bytesOfRecord` over all records. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   setLimits(limits: IdempotencyLimits): void {
     this.#limits = limits;
   }

@@ -16,6 +16,8 @@ import { hash as digest } from 'node:crypto';
 import { HOUR_MS } from '../../common/runtime/clock.ts';
 
 export const ENTRY_BYTES = 12;
+/** The length of an entry in Base64. */
+export const ENTRY_CHARS = 16;
 /**
  * The length of a hash in Base64 characters. With ten million visitors remembered, one new visitor in 470 trillion
  * collides with one of them and is not counted.

@@ -68,7 +68,8 @@ import {
 import { type NodeIdOptions, recover, type Recovered } from './recovery.ts';
 import { Rescue } from './rescue.ts';
 import { SNAPSHOT_TEMPORARY } from './snapshot.ts';
-import { MIN_LOG_BYTES, Snapshotter } from './snapshotter.ts';
+import { Snapshotter } from './snapshotter.ts';
+import { MIN_LOG_BYTES } from './truncation.ts';
 import { WriteAheadLog } from './write-ahead-log.ts';
 
 interface DiskStoreOptions extends NodeIdOptions {

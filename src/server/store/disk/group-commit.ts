@@ -197,7 +197,7 @@ export class GroupCommit {
         }),
       );
       // Note which segment will hold the batch's idempotency records. The append may start a newer segment, but a
-      // number that is too low only makes the snapshotter copy the records forward earlier than necessary.
+      // number that is too low only makes a truncation copy the records forward earlier than necessary.
       const segment = log.newest;
       try {
         await log.commit(batch);

@@ -30,7 +30,7 @@ export type Content = ReturnType<typeof Content>;
 
 /** The log's description of a snapshot. Recovery uses it to verify `counters.json`. */
 const Snapshot = object({
-  /** The first log segment that may have changes which the snapshot lacks. Older segments can be deleted. */
+  /** The first log segment that recovery requires. The snapshot and the later segments have all that the older ones had. */
   logFrom: integer,
   /** The snapshot file is written in slices of about 64 KiB. This is the length and the CRC-32 of each slice. */
   slices: listOf(pairOf(integer, integer)),

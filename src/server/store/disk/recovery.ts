@@ -17,7 +17,7 @@ import type { Files } from '../../../common/runtime/files.ts';
 import { emptyLog, type Log } from './write-ahead-log.ts';
 import { originalOwnerOf } from './plain-totals.ts';
 import type { LogRecord, StoredIdentity } from './record.ts';
-import { replayLog, replaySnapshot } from './replay.ts';
+import { MAX_START_MS, replayLog, replaySnapshot } from './replay.ts';
 import { segmentName } from './segment.ts';
 import { SNAPSHOT_FILE } from './snapshot.ts';
 
@@ -62,14 +62,6 @@ interface RecoveryOptions extends NodeIdOptions {
   /** Awaited at intervals during recovery, so that other work can proceed. */
   readonly pause: () => Promise<void>;
 }
-
-/**
- * The log's clock continues from the latest time in the log, unless that time has reached this limit of 150 years.
- * Releases before 1.1.8 began a log at the time of the system clock, which may have been far in the future, and the time
- * of their visits only had room for 191 years. The clock of such a log steps back to 0, which gives each of
- * its idempotency records and visitors a whole new window.
- */
-const MAX_START_MS = 150 * 365 * 86_400_000;
 
 /**
  * Recovers a data directory. Rejects with a CorruptFile, or with an Error if files are missing or belong to another

@@ -57,6 +57,14 @@ interface OpenSegment extends Writable<ReadSegment> {
   isContinued: boolean;
 }
 
+/**
+ * The log's clock continues from the latest time in the log, unless that time has reached this limit of 150 years.
+ * Releases before 1.1.8 began a log at the time of the system clock, which may have been far in the future, and the time
+ * of their visits only had room for 191 years. The clock of such a log steps back to 0, which gives each of
+ * its idempotency records and visitors a whole new window.
+ */
+export const MAX_START_MS = 150 * 365 * 86_400_000;
+
 /** Replay yields to the event loop after this many bytes, which take a few milliseconds to process. */
 const PAUSE_BYTES = 2 ** 18;
 
@@ -254,6 +262,10 @@ class Replay implements Replayed {
     this.latestMs = nowMs ?? Math.max(this.latestMs, recordMs);
     // Drop expired records as we go, so that replaying a long log does not keep all of them in memory.
     this.idempotencyRecords.dropExpired(this.latestMs);
+    // The same goes for visitors, but their tables ignore all later visits from before the time of a `trim`. So the clock
+    // must never step back from here. It can do so after a record in an older format, and when it reaches its limit.
+    if (logRecord.visitors !== undefined && this.latestMs < MAX_START_MS / 2)
+      this.visitors.trim(this.latestMs);
   }
 
   /** Sets the log's clock and the times of the idempotency records back to `timeMs`, if they are later. */

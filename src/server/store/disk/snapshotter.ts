@@ -1,5 +1,5 @@
 /**
- * Writes snapshots of all counters, and deletes the log segments that a snapshot makes unnecessary.
+ * Schedules and writes snapshots of all counters. After a snapshot, truncation.ts can delete the older log segments.
  *
  * A snapshot is written to a temporary file in small slices, so that the server can handle requests in between. The
  * file is then renamed to `counters.json`, and only after that are old segments deleted. Until then the log still has
@@ -8,15 +8,12 @@
  */
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import { type Clock, type Timer, pause } from '../../../common/runtime/clock.ts';
-import { type IdempotencyRecord, bytesOfRecord } from '../idempotency.ts';
 import type { Counter } from '../counters.ts';
 import { partsOf } from '../../../common/crdt/counter-state.ts';
 import { asError } from '../../../common/runtime/error.ts';
 import type { Files } from '../../../common/runtime/files.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import type { Snapshot } from './record.ts';
-import type { Committed } from './recovery.ts';
-import type { WriteAheadLog } from './write-ahead-log.ts';
 import {
   SNAPSHOT_TEMPORARY,
   SNAPSHOT_FILE,
@@ -24,17 +21,13 @@ import {
   snapshotSlices,
   writeTemporarySnapshot,
 } from './snapshot.ts';
+import { Truncation, type TruncationOptions } from './truncation.ts';
 
-interface SnapshotterOptions extends Committed {
+interface SnapshotterOptions extends TruncationOptions {
   readonly files: Files;
-  readonly log: WriteAheadLog;
   readonly clock: Clock;
-  /** Returns the time in milliseconds on the log's clock, which only advances while the server is running. */
-  readonly nowMs: () => number;
   /** The size of the existing `counters.json` in bytes, or undefined if there is none. */
   readonly snapshotBytes: number | undefined;
-  /** The log must be larger than this many bytes before its size triggers a snapshot and a truncation. */
-  readonly minLogBytes: number;
   /** Logs when snapshots fail, and when they succeed again. */
   readonly warn: Log;
   /** Called when a snapshot fails and the write-ahead log has become unwritable too. */
@@ -49,15 +42,6 @@ const MIN_DELAY_MS = 500;
 const INTERVAL_MS_PER_BYTE = 1_800_000 / 2 ** 20;
 /** The maximum interval between snapshots. `setTimeout` cannot wait longer than about 25 days. */
 const MAX_INTERVAL_MS = 20 * 86_400_000;
-/** The default for `minLogBytes`: the size that the log must exceed before its size triggers a truncation. */
-export const MIN_LOG_BYTES = 16 * 2 ** 20;
-/**
- * Before old segments are deleted, their idempotency records are copied to the end of the log in log records of about
- * this many bytes.
- */
-const CARRIED_BYTES = 65_536;
-/** Before old segments are deleted, visitors are copied to the end of the log in log records of this many visitors. */
-const CARRIED_VISITORS = 4096;
 /** The number of counters that a snapshot fetches from memory at a time. */
 const CHUNK_COUNTERS = 256;
 /** The base and the maximum of the exponential backoff after a failed snapshot. */
@@ -68,6 +52,7 @@ const PAUSE_MS = 2;
 
 export class Snapshotter {
   readonly #options: SnapshotterOptions;
+  readonly #truncation: Truncation;
   /** Whether there are changes that `counters.json` may not include yet. */
   #behind: boolean;
   /**
@@ -79,8 +64,6 @@ export class Snapshotter {
   #snapshotBytes = 0;
   /** The earliest time for the next snapshot. One starts sooner only if the log grows too large or the store closes. */
   #nextMs = 0;
-  /** The bytes of idempotency records and visitors that the last truncation copied to the end of the log. */
-  #carriedBytes = 0;
   /** A snapshot that the log has recorded, but whose rename to `counters.json` has not been confirmed yet. */
   #unplaced: Snapshot | undefined;
   /** The number of consecutive failed snapshots, which determines the backoff. */
@@ -91,6 +74,7 @@ export class Snapshotter {
 
   constructor(options: SnapshotterOptions) {
     this.#options = options;
+    this.#truncation = new Truncation(options);
     this.#behind = options.snapshotBytes === undefined;
     this.#hasWritten(options.snapshotBytes ?? 0);
   }
@@ -121,19 +105,14 @@ export class Snapshotter {
   /** Stops scheduling snapshots, and waits for the one in progress. Resolves with whether a last snapshot is due. */
   async stop(): Promise<boolean> {
     this.#closing = true;
+    this.#truncation.hurry();
     this.#timer?.cancel();
     await this.#running;
     return this.#behind || this.#hasLogged;
   }
 
-  /**
-   * Whether the log is large enough to truncate: larger than `minLogBytes`, and more than twice the size of the
-   * snapshot. Records that were copied forward count as part of the snapshot, because truncating again would not remove
-   * them.
-   */
   #hasOutgrown(): boolean {
-    const grown = this.#options.log.bytes - this.#carriedBytes;
-    return grown > Math.max(this.#options.minLogBytes, 2 * (this.#snapshotBytes + this.#carriedBytes));
+    return this.#truncation.hasOutgrown(this.#snapshotBytes);
   }
 
   #start(): void {
@@ -195,9 +174,9 @@ export class Snapshotter {
   }
 
   /**
-   * Writes a snapshot, and deletes the segments before the one that was newest when it began. The counters in memory
-   * already include every change in those segments. The snapshot's checksums are appended to the log before the rename,
-   * so recovery can verify `counters.json` whenever a crash happens.
+   * Writes a snapshot. If a truncation is due, this then deletes the segments before the one that was newest when it
+   * began, because the counters in memory already included every change in those segments. The snapshot's checksums are
+   * appended to the log before the rename, so recovery can verify `counters.json` whenever a crash happens.
    */
   async #write(): Promise<void> {
     const { files, log } = this.#options;
@@ -208,18 +187,20 @@ export class Snapshotter {
     this.#behind = false;
     // Start a new segment, so that the older ones can be deleted. At shutdown, this makes the next start fast. It also
     // lets recovery notice if someone later copies older files into this directory.
-    if (this.#closing || this.#hasOutgrown()) {
+    const rotates = this.#closing || this.#hasOutgrown();
+    if (rotates) {
       this.#hasLogged = false;
       await log.rotate();
     }
-    const logFrom = log.newest;
+    const { oldest, newest } = log;
     const slices = await writeTemporarySnapshot(files, snapshotSlices(this.#entries()), () => this.#pause());
-    const snapshot = { logFrom, slices };
+    const snapshot = { logFrom: oldest, slices };
     // A large snapshot takes seconds, during which the directory can be replaced.
     await log.checkDirectory('replaced');
     await log.append({ snapshot });
     await this.#place(snapshot);
-    if (log.oldest < logFrom) await this.#cut(logFrom);
+    if (oldest < newest && (rotates || this.#truncation.isCheap() || log.lacksOlderSegment()))
+      await this.#truncation.removeBefore(newest, snapshot);
   }
 
   /**
@@ -256,47 +237,6 @@ export class Snapshotter {
       if (chunk.length === CHUNK_COUNTERS) break;
     }
     return chunk;
-  }
-
-  /**
-   * Deletes the segments before `logFrom`. A snapshot contains neither visitors nor idempotency records, so those that
-   * have not expired are first copied to the end of the log. Each segment is deleted as soon as its idempotency records
-   * are copied, so that the progress survives a crash.
-   */
-  async #cut(logFrom: number): Promise<void> {
-    const { idempotencyRecords, visitors, log } = this.#options;
-    this.#carriedBytes = 0;
-    for (const some of visitors.entries(CARRIED_VISITORS)) {
-      this.#carriedBytes += await log.append({ visitors: some });
-    }
-    const ids = idempotencyRecords.idsBefore(logFrom);
-    for (let segment = log.oldest; segment < logFrom; segment++) {
-      await this.#carry(ids.get(segment) ?? []);
-      // Copying can take seconds too, and another log can have segments with the same names.
-      await log.checkDirectory();
-      await log.removeBefore(segment + 1);
-    }
-  }
-
-  async #carry(ids: readonly string[]): Promise<void> {
-    const { idempotencyRecords, log, nowMs } = this.#options;
-    let carried = new Map<string, IdempotencyRecord>();
-    let bytes = 0;
-    const append = async (): Promise<void> => {
-      const segment = log.newest;
-      this.#carriedBytes += await log.append({ idempotencyRecords: carried });
-      for (const id of carried.keys()) idempotencyRecords.moveTo(id, segment);
-      carried = new Map();
-      bytes = 0;
-    };
-    for (const id of ids) {
-      const record = idempotencyRecords.get(id, nowMs());
-      if (record === undefined) continue;
-      carried.set(id, record);
-      bytes += bytesOfRecord(id, record);
-      if (bytes > CARRIED_BYTES) await append();
-    }
-    if (carried.size > 0) await append();
   }
 
   #pause(): Promise<void> {

@@ -11,7 +11,7 @@
  * group-commit.ts combines concurrent requests into one record, and replay.ts reads the log back.
  *
  * The log is split into numbered files called segments, and only the newest segment is appended to. When a snapshot
- * covers the older segments, snapshotter.ts has them deleted. The segments are linked in both directions:
+ * covers the older segments, truncation.ts can delete them. The segments are linked in both directions:
  *
  *   counters-000007.log:   head   record   record   "continued"
  *   counters-000008.log:   head   record
@@ -246,6 +246,11 @@ export class WriteAheadLog {
     return this.newest - this.#log.older.length;
   }
 
+  /** Whether the file of a segment other than the newest is gone, or has another length than this log has given it. */
+  lacksOlderSegment(): boolean {
+    return this.#log.older.some(({ head, bytes }) => this.#files.sizeOf(segmentName(head.number)) !== bytes);
+  }
+
   /**
    * The error that every operation currently rejects with, or undefined if the log is writable. It is set before the
    * first `renew`, after a failed append, and when the directory is found missing or replaced. `renew` clears it.
@@ -302,10 +307,10 @@ export class WriteAheadLog {
   }
 
   /**
-   * Appends a record, and resolves with its length in bytes once it is synced. If the newest segment is full, this
-   * first tries to start a new segment. If the new file cannot be created, the record goes into the full segment.
+   * Appends a record, and resolves once it is synced. If the newest segment is full, this first tries to start a new
+   * segment. If the new file cannot be created, the record goes into the full segment.
    */
-  append(record: LogRecord): Promise<number> {
+  append(record: LogRecord): Promise<void> {
     return this.#appendRecord(record, false);
   }
 
@@ -314,11 +319,11 @@ export class WriteAheadLog {
    * DirectoryError, if the record has gone into a file that is no longer the log. A snapshot has to get past such a
    * file, because it saves the counts in a directory that has been emptied.
    */
-  commit(record: LogRecord): Promise<number> {
+  commit(record: LogRecord): Promise<void> {
     return this.#appendRecord(record, true);
   }
 
-  #appendRecord(record: LogRecord, isCommit: boolean): Promise<number> {
+  #appendRecord(record: LogRecord, isCommit: boolean): Promise<void> {
     return this.#inTurn(async () => {
       if (this.#log.newest.content.bytes >= this.#fullAtBytes) {
         await this.#rotate().catch((error: unknown) => {
@@ -338,7 +343,6 @@ export class WriteAheadLog {
         identity: present,
         snapshots: latestSnapshots(snapshots, record),
       };
-      return frame.length;
     });
   }
 

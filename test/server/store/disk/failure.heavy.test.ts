@@ -131,8 +131,10 @@ describe('a disk that is full', () => {
   test('at random times never loses an acknowledged increment, and never makes a retry count twice', async () => {
     const random = streams(1)('full disks');
     let recoveries = 0;
+    // The keys must outlast a round, which can take over a minute.
+    const options = { minLogBytes: 1000, limits: { windowMs: 600_000 } };
     for (let round = 0; round < 60; round++) {
-      const sim = await SimDiskStore.begin(new MemoryFiles(), { minLogBytes: 1000 });
+      const sim = await SimDiskStore.begin(new MemoryFiles(), options);
       let [acknowledged, asked, seen] = [0, 0, 0];
       let empty: (() => void) | undefined;
       for (let bit = 0; bit < 30; bit++) {
@@ -453,7 +455,8 @@ describe('a snapshot that fails', () => {
       };
       const all: unknown[] = [];
       for (; asked < 40; asked++) {
-        all.push(await sim.run(sim.add('likes', 2 ** asked, `id-${asked}`)));
+        // Only a few requests have keys, because a log that consists of unexpired keys is not truncated.
+        all.push(await sim.run(sim.add('likes', 2 ** asked, asked < 5 ? `id-${asked}` : undefined)));
         if (asked === 30) isFailing = false;
         await sim.pass(700);
         const next = await SimDiskStore.begin(sim.files.crash(nothing), { minLogBytes });

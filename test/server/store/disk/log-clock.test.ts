@@ -117,9 +117,9 @@ describe('a log whose times an earlier release took from the system clock', () =
     const record = { fingerprint, values: packIntegers([1]), timeMs: inYear(year) };
     return { totals: totalsOf('a'), idempotencyRecords: new Map([['a', record]]) };
   };
-  const visitAt = (year: number): LogRecord => ({
-    totals: totalsOf('ann'),
-    groupedVisitors: `AA${visitorHash('ann', 'ann').slice(0, 8)}${hourOf(inYear(year)).toString(36).padStart(4, '0')}`,
+  const visitAt = (year: number, name = 'ann'): LogRecord => ({
+    totals: totalsOf(name),
+    groupedVisitors: `AA${visitorHash(name, name).slice(0, 8)}${hourOf(inYear(year)).toString(36).padStart(4, '0')}`,
   });
   const sendAll = async (sim: SimDiskStore): Promise<unknown[]> => [
     await sendKey(sim, 'a'),
@@ -156,6 +156,20 @@ describe('a log whose times an earlier release took from the system clock', () =
     expect(files.names()).not.toContain(LOG);
     const restarted = await SimDiskStore.begin(crashed(sim), options);
     for (const name of [...names, 'ann']) expect(await sendVisitor(restarted, name)).toBe(1);
+  });
+
+  test('keeps a visitor from before a wrong time, if its clock has stepped back from there', async () => {
+    const files = await directoryWith([visitAt(2026), visitAt(2027, 'bob'), { timeMs: inYear(2026) }]);
+    expect(await sendVisitor(await SimDiskStore.begin(files, { limits }), 'ann')).toBe(1);
+  });
+
+  test('remembers new visitors if its clock passes its limit only while the current release runs', async () => {
+    const sim = await SimDiskStore.begin(await directoryWith([{ timeMs: inYear(2120) - 1 }]), { limits });
+    await sendVisitor(sim, 'ann');
+    await sim.pass(HOUR_MS);
+    await sendVisitor(sim, 'bob');
+    const next = await SimDiskStore.begin(crashed(sim), { limits });
+    for (const name of ['ann', 'bob', 'cat', 'cat']) expect(await sendVisitor(next, name)).toBe(1);
   });
 
   test.each<[string, LogRecord[]]>([

@@ -50,7 +50,8 @@ async function underLoad(minLogBytes: number, step: number) {
   };
   const clients = [11, 23, 37].map(async (gapMs) => {
     for (let call = 0; run.isLoaded; call++) {
-      const isCounted = typeof (await sim.add('n', 1, `${gapMs}/${call}`)) === 'number';
+      // Only the first calls have keys, because a log that consists of unexpired keys is not truncated.
+      const isCounted = typeof (await sim.add('n', 1, call === 0 ? `${gapMs}` : undefined)) === 'number';
       if (isCounted) run.acknowledged++;
       await pause(sim.clock, isCounted ? gapMs : 500);
     }

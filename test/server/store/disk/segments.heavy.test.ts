@@ -172,7 +172,7 @@ test('a directory that was copied and used four times in a row opens with all it
   expect(sim.value('likes')).toBe(100);
 });
 
-test('a server that is repeatedly killed while it truncates the log makes progress, keeps the log bounded and loses no idempotency record', async () => {
+test('a server that is repeatedly killed while its stop truncates the log makes progress, keeps the log bounded and loses no idempotency record', async () => {
   const limits = { maxIdempotencyRecords: 20_000 };
   const first = await SimDiskStore.begin(new MemoryFiles(), { minLogBytes, limits });
   first.files.before = async (operation) => {
@@ -193,8 +193,9 @@ test('a server that is repeatedly killed while it truncates the log makes progre
   for (let kill = 0; kill < 8; kill++) {
     const sim = await SimDiskStore.begin(files.clone(), { minLogBytes, limits });
     sim.files.before = () => new Promise<void>((resolve) => sim.clock.after(10, resolve));
+    void sim.store.close();
     // This is enough time to write the snapshot, but to delete only a few of the twenty segments.
-    await sim.pass(750);
+    await sim.pass(600);
     expect(sim.store.statistics.logBytes).toBeLessThan(3 * bytes);
     sim.end();
     files = sim.files;
@@ -225,7 +226,8 @@ describe('a truncation of several segments', () => {
   const segmentsOf = (files: MemoryFiles): string[] => files.names().filter((name) => name.endsWith('.log'));
 
   // The old segments have one idempotency record, several, none, and more than fit into one log record of 64 KiB. The
-  // first segment begins with a record that expires just before the truncation.
+  // first segment begins with a record that expires just before the truncation, and is so long that the log has then
+  // outgrown the other records.
   beforeAll(async () => {
     start.before = async (operation) => {
       if (operation.startsWith('create counters.json.tmp')) throw new DiskError('ENOSPC');
@@ -240,7 +242,7 @@ describe('a truncation of several segments', () => {
       const { length } = segmentsOf(start);
       while (segmentsOf(start).length === length) await sim.run(sim.add('views'));
     };
-    await sim.run(sim.add('likes', 1, 'expires'));
+    await sim.run(sim.add('likes', 1, 'expires'.padEnd(200_000, 'x')));
     await sim.pass(WINDOW_MS - 100);
     for (const id of ['first', 'middle', 'last']) await send(id, like);
     await send(undefined, { key: 'visits', amount: 1, once: 'ann' });

@@ -1,0 +1,136 @@
+/**
+ * Decides when the write-ahead log is truncated, and truncates it.
+ *
+ * A snapshot has the counters, but neither the visitors nor the idempotency records. Before a truncation deletes the
+ * older segments, it therefore copies those that have not expired to the end of the log. With ten million visitors, the
+ * copies take 160 MB, whereas a snapshot of a few counters is due after every increment. So a running server only
+ * truncates its log at a snapshot in three cases:
+ *
+ * - The log has outgrown the snapshot and the copies. The cost of copying is then proportional to what has been written
+ *   since the last truncation.
+ * - There is little to copy.
+ * - An older segment is missing, so that memory has the only copy of its visitors and idempotency records.
+ *
+ * Recovery requires all segments from the `logFrom` of a snapshot on. A new snapshot names the oldest segment there, and
+ * only a truncation raises that number, after it has copied what a segment holds. Without that order, a server could
+ * start without a segment, and count the repeats of its visitors again.
+ */
+import { bytesOfRecord, type IdempotencyRecord } from '../idempotency.ts';
+import { ENTRY_CHARS } from '../visit-entry.ts';
+import type { Snapshot } from './record.ts';
+import type { Committed } from './recovery.ts';
+import type { WriteAheadLog } from './write-ahead-log.ts';
+
+export interface TruncationOptions extends Committed {
+  readonly log: WriteAheadLog;
+  /** Returns the time in milliseconds on the log's clock, which only advances while the server is running. */
+  readonly nowMs: () => number;
+  /** The log must be larger than this many bytes before its size triggers a snapshot and a truncation. */
+  readonly minLogBytes: number;
+}
+
+/** The default for `minLogBytes`. A segment is full at twice this size. */
+export const MIN_LOG_BYTES = 16 * 2 ** 20;
+
+/**
+ * The copies are written in log records of about this many bytes. An increment can wait for one such record, so they are
+ * small while the server is running. At a stop no increment waits, and larger records need fewer syncs.
+ */
+const RECORD_BYTES = { running: 65_536, stopping: 2 ** 20 };
+/** The typical number of bytes that an idempotency record takes in the log, in addition to its size in memory. */
+const ENCODING_BYTES = 30;
+
+export class Truncation {
+  readonly #options: TruncationOptions;
+  #recordBytes = RECORD_BYTES.running;
+
+  constructor(options: TruncationOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Whether the log, without the copies, is larger than `minLogBytes`, and more than twice the size of the snapshot and
+   * the copies. The copies are left out of the log's size, because a truncation would not remove them.
+   */
+  hasOutgrown(snapshotBytes: number): boolean {
+    const { log, minLogBytes } = this.#options;
+    const copiedBytes = this.#bytesToCopy();
+    return log.bytes - copiedBytes > Math.max(minLogBytes, 2 * (snapshotBytes + copiedBytes));
+  }
+
+  /**
+   * Whether the copies take less than a quarter of a segment. They must fit into one segment even if the estimate is too
+   * low, or else they would leave an older segment behind, and every snapshot would truncate the log again.
+   */
+  isCheap(): boolean {
+    return this.#bytesToCopy() < this.#options.minLogBytes / 2;
+  }
+
+  /** Switches to large records, also in a truncation that has already begun. Call this when the server stops. */
+  hurry(): void {
+    this.#recordBytes = RECORD_BYTES.stopping;
+  }
+
+  /**
+   * Deletes the segments before `end`, whose counts must all be in the snapshot that is now `counters.json`. Each segment
+   * is deleted as soon as its idempotency records are copied, so that the progress survives a crash.
+   */
+  async removeBefore(end: number, { slices }: Snapshot): Promise<void> {
+    const { idempotencyRecords, log } = this.#options;
+    await this.#copyVisitors();
+    const ids = idempotencyRecords.idsBefore(end);
+    for (let segment = log.oldest; segment < end; segment++) {
+      await this.#copyIdempotencyRecords(ids.get(segment) ?? []);
+      await log.append({ snapshot: { logFrom: segment + 1, slices } });
+      // Copying can take seconds, and another log can have segments with the same names.
+      await log.checkDirectory();
+      await log.removeBefore(segment + 1);
+    }
+  }
+
+  /**
+   * Estimates the size of the copies from the tables. The figure for idempotency records can be as low as a third of
+   * their real size, if each has a list of large values.
+   */
+  #bytesToCopy(): number {
+    const { idempotencyRecords, visitors, nowMs } = this.#options;
+    // The tables only drop what has expired when a request uses them, which may never happen again.
+    const timeMs = nowMs();
+    visitors.trim(timeMs);
+    idempotencyRecords.dropExpired(timeMs);
+    return ENTRY_CHARS * visitors.size + idempotencyRecords.bytes + ENCODING_BYTES * idempotencyRecords.size;
+  }
+
+  async #copyVisitors(): Promise<void> {
+    const { visitors, log } = this.#options;
+    let copies = '';
+    for (const some of visitors.entries(RECORD_BYTES.running / ENTRY_CHARS)) {
+      copies += some;
+      if (copies.length < this.#recordBytes) continue;
+      await log.append({ visitors: copies });
+      copies = '';
+    }
+    if (copies !== '') await log.append({ visitors: copies });
+  }
+
+  async #copyIdempotencyRecords(ids: readonly string[]): Promise<void> {
+    const { idempotencyRecords, log, nowMs } = this.#options;
+    let copies = new Map<string, IdempotencyRecord>();
+    let bytes = 0;
+    const append = async (): Promise<void> => {
+      const segment = log.newest;
+      await log.append({ idempotencyRecords: copies });
+      for (const id of copies.keys()) idempotencyRecords.moveTo(id, segment);
+      copies = new Map();
+      bytes = 0;
+    };
+    for (const id of ids) {
+      const record = idempotencyRecords.get(id, nowMs());
+      if (record === undefined) continue;
+      copies.set(id, record);
+      bytes += bytesOfRecord(id, record);
+      if (bytes > this.#recordBytes) await append();
+    }
+    if (copies.size > 0) await append();
+  }
+}

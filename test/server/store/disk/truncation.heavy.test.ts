@@ -1,0 +1,331 @@
+/** Tests when the log is truncated, what that writes, and that no segment is optional while it has the only copy of an id. */
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { HOUR_MS } from '../../../../src/common/runtime/clock.ts';
+import { VisitTable } from '../../../../src/server/store/visit-table.ts';
+import { look } from '../../../support/store/data-directory.ts';
+import { MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
+import { orRefusal, SimDiskStore, type SimDiskStoreOptions } from '../../../support/store/sim-disk-store.ts';
+
+const DAY_MS = 24 * HOUR_MS;
+/** With this setting, a segment is full at 20,000 bytes. */
+const minLogBytes = 10_000;
+const limits = { windowMs: DAY_MS, onceWindowMs: DAY_MS, maxIdempotencyRecords: 100_000 };
+const options = { minLogBytes, limits };
+
+const range = (from: number, count: number): number[] => Array.from({ length: count }, (_, at) => from + at);
+
+/** A kind of id. `send` increments `jobs` once for each of the ids with these numbers. */
+interface Kind {
+  readonly kind: string;
+  /** The size of one id, as "Sizing" in the manual gives it. */
+  readonly bytes: number;
+  readonly send: (sim: SimDiskStore, numbers: readonly number[]) => Promise<unknown>;
+}
+
+const VISITORS: Kind = {
+  kind: 'visitors',
+  bytes: 16,
+  send: (sim, numbers) => sim.addAll(numbers.map((n) => ({ key: 'jobs', amount: 1, once: `${n}` }))),
+};
+const fingerprint = 'f'.repeat(22);
+const KEYS: Kind = {
+  kind: 'idempotency keys',
+  bytes: 55 + 8,
+  send: (sim, numbers) =>
+    Promise.all(
+      numbers.map((n) => {
+        const id = `${n}`.padStart(8, '0');
+        return orRefusal(sim.store.increment([{ key: 'jobs', amount: 1 }], { id, fingerprint }));
+      }),
+    ),
+};
+
+const segmentsOf = (files: MemoryFiles): string[] => files.names().filter((name) => name.endsWith('.log'));
+const sizeOf = (files: MemoryFiles): number =>
+  files.names().reduce((sum, name) => sum + (files.sizeOf(name) ?? 0), 0);
+const appendsOf = ({ operations }: MemoryFiles): number[] =>
+  operations.filter((each) => each.startsWith('append')).map((each) => Number(each.split(' ').at(-1)));
+const writtenTo = (files: MemoryFiles): number => appendsOf(files).reduce((sum, bytes) => sum + bytes, 0);
+
+/** Sends the ids with the numbers from `from` on, in a hundred steps that each leave time for a snapshot. */
+async function fill(sim: SimDiskStore, { send }: Kind, from: number, count: number): Promise<void> {
+  for (let step = 0; step < 100; step++) {
+    await sim.run(send(sim, range(from + (step * count) / 100, count / 100)));
+    if (step % 5 === 4) await sim.pass(1000);
+  }
+}
+
+/** Makes one plain increment a second, and resolves with the number of bytes that the store writes in that time. */
+async function trickle(sim: SimDiskStore, seconds: number): Promise<number> {
+  const before = writtenTo(sim.files);
+  for (let second = 0; second < seconds; second++) {
+    await sim.run(sim.add('other'));
+    await sim.pass(1000);
+  }
+  return writtenTo(sim.files) - before;
+}
+
+function killed(sim: SimDiskStore): MemoryFiles {
+  sim.end();
+  return sim.files.crash(nothing);
+}
+
+async function stopped(sim: SimDiskStore): Promise<MemoryFiles> {
+  await sim.run(sim.store.close());
+  return killed(sim);
+}
+
+describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (kind) => {
+  const COUNT = 100 * Math.round(1000 / kind.bytes);
+  const DATA_BYTES = COUNT * kind.bytes;
+
+  async function large(settings: SimDiskStoreOptions = options): Promise<SimDiskStore> {
+    const sim = await SimDiskStore.begin(new MemoryFiles(), settings);
+    await fill(sim, kind, 0, COUNT);
+    expect(segmentsOf(sim.files).length).toBeGreaterThan(3);
+    return sim;
+  }
+
+  /** Starts a server and repeats all ids. Resolves with how many count again, or with 'refused' if it does not start. */
+  async function recounted(files: MemoryFiles): Promise<number | 'refused'> {
+    if ((await look(files)) instanceof Error) return 'refused';
+    const sim = await SimDiskStore.begin(files, options);
+    await sim.run(kind.send(sim, range(0, COUNT)));
+    sim.end();
+    return sim.value('jobs') - COUNT;
+  }
+
+  /** Makes plain increments until the oldest segment is deleted. Calls `before` at each file operation. */
+  async function outgrow(sim: SimDiskStore, before: (operation: string) => void = () => {}): Promise<void> {
+    const [oldest = ''] = segmentsOf(sim.files);
+    sim.files.before = async (operation) => before(operation);
+    for (let count = 0; sim.files.names().includes(oldest); count++) {
+      expect(count).toBeLessThan(1000);
+      await sim.run(sim.add('x'.repeat(250)));
+      await sim.pass(1);
+    }
+    await sim.pass(1000);
+  }
+
+  test('writes less than twice their size while they are added', async () => {
+    expect(writtenTo((await large()).files)).toBeLessThan(2 * DATA_BYTES);
+  });
+
+  test.each<[string, (sim: SimDiskStore) => Promise<SimDiskStore>]>([
+    ['after they were added', async (sim) => sim],
+    ['after a stop and a start', async (sim) => SimDiskStore.begin(await stopped(sim), options)],
+    ['after a kill and a start', (sim) => SimDiskStore.begin(killed(sim), options)],
+    ['after a truncation', (sim) => outgrow(sim).then(() => sim)],
+  ])('writes less than 1 kB for an increment and its snapshot %s', async (_, prepare) => {
+    const sim = await prepare(await large());
+    const { snapshots } = sim.store.statistics;
+    expect(await trickle(sim, 20)).toBeLessThan(20 * 1000);
+    expect(sim.store.statistics.snapshots).toBeGreaterThanOrEqual(snapshots + 19);
+    expect(await recounted(killed(sim))).toBe(0);
+  });
+
+  test('truncates its log when the log has grown to three times their size, and not before', async () => {
+    const sim = await large();
+    let mostBytes = 0;
+    await outgrow(sim, (operation) => {
+      if (operation === 'create counters.json.tmp')
+        mostBytes = Math.max(mostBytes, sim.store.statistics.logBytes);
+    });
+    expect(mostBytes / DATA_BYTES).toSatisfy((ratio) => ratio > 2.9 && ratio < 3.1);
+    expect(sim.store.statistics.logBytes).toBeLessThan(1.1 * DATA_BYTES);
+  });
+
+  test('truncates its log at the first plain increment after they have all expired', async () => {
+    const sim = await large();
+    await sim.pass(DAY_MS + HOUR_MS);
+    await trickle(sim, 1);
+    expect(sizeOf(sim.files)).toBeLessThan(1000);
+  });
+
+  test('truncates its log at a stop, so that restarts leave no segments behind', async () => {
+    let sim = await large();
+    for (let restart = 0; restart < 5; restart++) {
+      const before = segmentsOf(sim.files);
+      await trickle(sim, 1);
+      const files = await stopped(sim);
+      expect(segmentsOf(files).filter((name) => before.includes(name))).toEqual([]);
+      expect(sizeOf(files)).toBeLessThan(1.1 * DATA_BYTES);
+      sim = await SimDiskStore.begin(files, options);
+    }
+    expect(await recounted(killed(sim))).toBe(0);
+  });
+
+  test('never takes more than five times their size on the disk while they expire and are replaced', async () => {
+    const sim = await SimDiskStore.begin(new MemoryFiles(), options);
+    let mostBytes = 0;
+    sim.files.before = async () => void (mostBytes = Math.max(mostBytes, sizeOf(sim.files)));
+    // A visitor is remembered for up to 25 hours.
+    const perHour = Math.floor(COUNT / 25);
+    for (let hour = 0; hour < 200; hour++) {
+      await sim.run(kind.send(sim, range(hour * perHour, perHour)));
+      await sim.pass(HOUR_MS);
+    }
+    expect(mostBytes).toBeLessThan(5 * DATA_BYTES);
+    // Each id is written once, and half as many copies are made.
+    expect(writtenTo(sim.files)).toBeLessThan(2 * 200 * perHour * kind.bytes);
+  });
+
+  test('never takes more than four segments beyond five times their size after one kill at any step of a truncation', async () => {
+    const sim = await large();
+    const kills: MemoryFiles[] = [];
+    await outgrow(sim, () => {
+      if (sim.store.statistics.logBytes > 3 * DATA_BYTES) kills.push(sim.files.clone());
+    });
+    expect(kills.length).toBeGreaterThan(10);
+    for (const files of kills) {
+      let mostBytes = 0;
+      files.before = async () => void (mostBytes = Math.max(mostBytes, sizeOf(files)));
+      const next = await SimDiskStore.begin(files, options);
+      await trickle(next, 1);
+      await stopped(next);
+      expect(mostBytes).toBeLessThan(4 * minLogBytes + 5 * DATA_BYTES);
+    }
+  });
+
+  test('does not start without its oldest segment after a snapshot that has not truncated the log', async () => {
+    const sim = await large();
+    await trickle(sim, 1);
+    const files = killed(sim);
+    const [oldest = ''] = segmentsOf(files);
+    files.delete(oldest);
+    expect(await look(files)).toMatchObject({ message: expect.stringContaining(`${oldest} is missing`) });
+  });
+
+  test('counts none of them again if it is killed at any step of a truncation, and then loses its oldest segment', async () => {
+    const sim = await large();
+    const kills: MemoryFiles[] = [];
+    sim.files.before = async () => void kills.push(sim.files.clone());
+    await stopped(sim);
+    const outcomes = new Set<unknown>();
+    for (const files of kills) {
+      files.delete(segmentsOf(files)[0] ?? '');
+      outcomes.add(await recounted(files));
+    }
+    expect(outcomes).toEqual(new Set(['refused', 0]));
+  });
+
+  describe.each<[string, (files: MemoryFiles, segments: readonly string[]) => void]>([
+    ['its oldest segment is deleted', (files, [oldest = '']) => files.delete(oldest)],
+    ['a segment in the middle is deleted', (files, [, middle = '']) => files.delete(middle)],
+    ['a segment in the middle is emptied', (files, [, middle = '']) => files.put(middle, Buffer.alloc(0))],
+    [
+      'its oldest segment is shortened',
+      (files, [oldest = '']) => files.put(oldest, files.bytes(oldest).subarray(0, -1)),
+    ],
+  ])('if %s while it runs,', (_, damage) => {
+    test('saves them all at its next snapshot, and does not copy them at later snapshots', async () => {
+      const sim = await large();
+      damage(sim.files, segmentsOf(sim.files));
+      await trickle(sim, 1);
+      expect(await recounted(sim.files.crash(nothing))).toBe(0);
+      expect(await trickle(sim, 20)).toBeLessThan(20 * 1000);
+    });
+
+    test('saves them all at a stop', async () => {
+      const sim = await large();
+      damage(sim.files, segmentsOf(sim.files));
+      expect(await recounted(await stopped(sim))).toBe(0);
+    });
+  });
+
+  test('saves them all at a stop if all of its files have been deleted', async () => {
+    const sim = await large();
+    for (const name of sim.files.names()) sim.files.delete(name);
+    expect(await recounted(await stopped(sim))).toBe(0);
+  });
+});
+
+test('a store with little to copy deletes its older segments at the next snapshot, although its log has not outgrown that snapshot', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles(), options);
+  const increments = range(0, 900).map((n) => ({ key: `${n}`.padEnd(30, 'x'), amount: 1 }));
+  await sim.run(sim.addAll([...increments, { key: 'jobs', amount: 1, once: 'ann' }]));
+  await sim.pass(1000);
+  await sim.run(sim.addAll(increments));
+  await trickle(sim, 1);
+  expect(segmentsOf(sim.files)).toHaveLength(2);
+  await sim.pass(HOUR_MS);
+  expect(segmentsOf(sim.files)).toHaveLength(1);
+});
+
+test.each([50, 100, 120, 200, 1000])(
+  'a store does not keep copying %i idempotency records that are much longer in the log than in memory',
+  async (count) => {
+    const sim = await SimDiskStore.begin(new MemoryFiles(), options);
+    // Equal values take one byte each in memory.
+    const increments = range(0, 9).map((n) => ({ key: `${n}`, amount: 1 }));
+    await sim.run(sim.addAll(increments.map(({ key }) => ({ key, amount: 2 ** 52 }))));
+    await sim.run(
+      Promise.all(range(0, count).map((n) => sim.store.increment(increments, { id: `${n}`, fingerprint }))),
+    );
+    await trickle(sim, 5);
+    const next = await SimDiskStore.begin(await stopped(sim), options);
+    expect(await trickle(next, 2)).toBeLessThan(2000);
+  },
+);
+
+describe.each([VISITORS, KEYS])('a truncation that copies 3 MB of $kind', (kind) => {
+  const COUNT = 100 * Math.round(30_000 / kind.bytes);
+
+  /** Resolves with a store whose next snapshot truncates the log, because a segment is missing. */
+  async function beforeTruncation(): Promise<SimDiskStore> {
+    const sim = await SimDiskStore.begin(new MemoryFiles(), { minLogBytes: 2 ** 20, limits });
+    await fill(sim, kind, 0, COUNT);
+    sim.files.delete('counters-000001.log');
+    sim.files.operations.length = 0;
+    return sim;
+  }
+
+  test('writes short records while the server runs, so that no increment waits long', async () => {
+    const sim = await beforeTruncation();
+    expect(await trickle(sim, 1)).toBeGreaterThan(2_000_000);
+    expect(Math.max(...appendsOf(sim.files))).toBeLessThan(140_000);
+  });
+
+  test('needs few syncs once the server stops, even if it has begun before, and loses none of them', async () => {
+    const sim = await beforeTruncation();
+    let closed: Promise<void> | undefined;
+    sim.files.before = async (operation) => {
+      if (/^append .* \d{5}\d*$/.test(operation)) closed ??= sim.store.close();
+    };
+    await trickle(sim, 1);
+    await sim.run(closed ?? Promise.reject(new Error('no truncation has begun')));
+    expect(sim.files.operations.filter((each) => each.startsWith('sync ')).length).toBeLessThan(30);
+    const next = await SimDiskStore.begin(killed(sim), { limits });
+    await next.run(kind.send(next, range(0, COUNT)));
+    expect(next.value('jobs')).toBe(COUNT);
+  });
+});
+
+test('a start never holds many more visitors than the server had, although its log also has expired ones', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles(), { limits });
+  for (let hour = 0; hour < 75; hour++) {
+    await sim.pass(HOUR_MS);
+    await sim.run(VISITORS.send(sim, range(hour * 100, 100)));
+  }
+  let most = 0;
+  const add = Reflect.get(VisitTable.prototype, 'add');
+  const spy = vi.spyOn(VisitTable.prototype, 'add').mockImplementation(function (this: VisitTable, ...args) {
+    add.apply(this, args);
+    most = Math.max(most, this.size);
+  });
+  onTestFinished(() => spy.mockRestore());
+  const next = await SimDiskStore.begin(killed(sim), { limits });
+  expect([next.store.statistics.visitors, most]).toEqual([2500, 2600]);
+  await next.run(VISITORS.send(next, range(5000, 2500)));
+  expect(next.value('jobs')).toBe(7500);
+});
+
+test('a longer window for visitors brings back the expired ones that are still in the log', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles(), { limits });
+  await sim.run(VISITORS.send(sim, [1]));
+  await sim.pass(2 * DAY_MS);
+  await sim.run(VISITORS.send(sim, [2]));
+  expect(sim.store.statistics.visitors).toBe(1);
+  const next = await SimDiskStore.begin(killed(sim), { limits: { onceWindowMs: 3 * DAY_MS } });
+  expect(next.store.statistics.visitors).toBe(2);
+});
