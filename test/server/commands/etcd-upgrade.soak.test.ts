@@ -1,4 +1,4 @@
-/** Tests an upgrade from the last release on a real etcd. The steps are those of the manual. */
+/** Tests the manual's upgrades on a real etcd: from the last release, and from 4.1.0, whose log has an earlier format. */
 import { expect, test } from 'vitest';
 import { Gateway } from '../../../src/server/store/etcd/gateway.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
@@ -11,7 +11,7 @@ import {
   type Version,
 } from '../../support/process/last-release.ts';
 import { run } from '../../support/process/program.ts';
-import { ServerProcess } from '../../support/process/server-process.ts';
+import { ServerProcess, startServer } from '../../support/process/server-process.ts';
 import { freePort } from '../../support/process/servers.ts';
 import { scaled } from '../../support/suite.ts';
 
@@ -36,8 +36,54 @@ async function causeSnapshot(endpoint: string, { port }: ServerProcess): Promise
   await until(async () => (await latestSnapshot(endpoint)) !== before);
 }
 
+test.skipIf(!hasEtcd || !hasLastRelease)(
+  `servers of the last release on etcd are upgraded one at a time under load, load each other's snapshots, and count each acknowledged increment once${etcdSuffix}${lastReleaseSuffix}`,
+  async () => {
+    const { endpoint } = await EtcdCluster.start(1);
+    const started: ServerProcess[] = [];
+    const start = async (version: Version, port: number): Promise<ServerProcess> => {
+      const args = ['--port', String(port), '--store', `etcd://${endpoint}/rolling`];
+      const server = await startServer({ isBare: true, args, ...serverOf(version) });
+      started.push(server);
+      return server;
+    };
+    let a = await start('last', await freePort());
+    let b = await start('last', await freePort());
+    let c = await start('last', await freePort());
+    const load = new Load({ clients: CLIENTS, keys: KEYS, targets: () => [a, b, c] });
+    // Every server writes before the first snapshot, so that the snapshot has several lanes.
+    await load.more(100);
+
+    // Each version starts from a snapshot of the other. The writer of the snapshot keeps running with the state that it
+    // built from the log, so the checksums in the entries reveal any difference. Only the writer runs during the large
+    // batches, because sending them to every server costs etcd a lot of CPU time.
+    await Promise.all([b.kill('SIGTERM'), c.kill('SIGTERM')]);
+    await causeSnapshot(endpoint, a);
+    [b, c] = await Promise.all([start('last', b.port), start('current', c.port)]);
+    await load.more(100);
+
+    await Promise.all([a.kill('SIGTERM'), b.kill('SIGTERM')]);
+    await causeSnapshot(endpoint, c);
+    [a, b] = await Promise.all([start('last', a.port), start('last', b.port)]);
+    await load.more(100);
+
+    await b.kill('SIGKILL');
+    b = await start('current', b.port);
+    await load.more(50);
+    await a.kill('SIGTERM');
+    a = await start('current', a.port);
+    await load.more(50);
+
+    await load.end();
+    for (const server of [a, b, c]) {
+      for (const key of KEYS) expect((await server.read(key)).value).toBe(load.acknowledged(key));
+    }
+    for (const server of started) expect(server.stderr).not.toContain('different results');
+  },
+);
+
 test.skipIf(!hasEtcd || !hasLastRelease).each(['SIGTERM', 'SIGSTOP'] as const)(
-  `new servers on etcd wait for those of the last release, and count each acknowledged increment once if the last old server gets %s under load${etcdSuffix}${lastReleaseSuffix}`,
+  `new servers on etcd wait for those of 4.1.0, and count each acknowledged increment once if the last old server gets %s under load${etcdSuffix}${lastReleaseSuffix}`,
   async (signal) => {
     const { endpoint } = await EtcdCluster.start(1);
     const store = ['--store', `etcd://${endpoint}/rolling`];
@@ -50,8 +96,8 @@ test.skipIf(!hasEtcd || !hasLastRelease).each(['SIGTERM', 'SIGSTOP'] as const)(
     };
     const ports = [await freePort(), await freePort(), await freePort()] as const;
     const [first, last] = [
-      await launch('last', ports[0]).serving(),
-      await launch('last', ports[1]).serving(),
+      await launch('4.1.0', ports[0]).serving(),
+      await launch('4.1.0', ports[1]).serving(),
     ];
     const load = new Load({ clients: CLIENTS, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
     // Both servers write before the snapshot, so that the snapshot has several lanes.
@@ -70,7 +116,7 @@ test.skipIf(!hasEtcd || !hasLastRelease).each(['SIGTERM', 'SIGSTOP'] as const)(
     await load.more(50);
     last.signal('SIGCONT');
     expect((await last.exit).status).toBe(signal === 'SIGTERM' ? 0 : 1);
-    expect(await launch('last', ports[1]).exit).toMatchObject({
+    expect(await launch('4.1.0', ports[1]).exit).toMatchObject({
       status: 1,
       stderr: expect.stringContaining('upgrade the server'),
     });

@@ -6,7 +6,12 @@ import { parseJson } from '../../../../src/common/runtime/json.ts';
 import { Gateway } from '../../../../src/server/store/etcd/gateway.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../../support/etcd/etcd-cluster.ts';
 import { until } from '../../../support/eventually.ts';
-import { hasLastRelease, lastReleaseSuffix, serverOf } from '../../../support/process/last-release.ts';
+import {
+  EARLIER_RELEASES,
+  hasLastRelease,
+  lastReleaseSuffix,
+  serverOf,
+} from '../../../support/process/last-release.ts';
 import { counterFrom, listFrom, numberFrom, objectFrom, totalsFrom } from '../../../support/json.ts';
 import { type Exit, Program, run, temporaryDirectory } from '../../../support/process/program.ts';
 import { type Fate, Proxy, portOf } from '../../../support/http/proxy.ts';
@@ -397,7 +402,7 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
   });
 
   test(
-    `import changes nothing while the log has the format of the last release, and succeeds after the upgrade${lastReleaseSuffix}`,
+    `import changes nothing while the log has the format of 4.1.0, and succeeds after the upgrade${lastReleaseSuffix}`,
     { skip: !hasEtcd || !hasLastRelease },
     async () => {
       const args = ['--port', '0', '--store', storeAt(etcd.endpoint)];
@@ -405,33 +410,35 @@ describe(`importing a data directory into etcd${etcdSuffix}`, { skip: !hasEtcd }
       const filesOf = (): string[] =>
         readdirSync(directory).map((name) => readFileSync(join(directory, name), 'utf8'));
       const files = filesOf();
-      const last = await startServer({ isBare: true, args, ...serverOf('last') });
+      const earlier = await startServer({ isBare: true, args, ...serverOf('4.1.0') });
       expect(await importFrom(directory)).toMatchObject({
         status: 1,
         stderr: expect.stringContaining('upgrade its servers first'),
       });
       expect(filesOf()).toEqual(files);
-      expect(await last.increment('x', 1)).toBe(1);
-      await last.kill('SIGTERM');
+      expect(await earlier.increment('x', 1)).toBe(1);
+      await earlier.kill('SIGTERM');
       const upgraded = await startServer({ isBare: true, args });
       expect((await importFrom(directory)).status).toBe(0);
       expect((await upgraded.read('x')).value).toBe(101);
     },
   );
 
-  test(
-    `after the upgrade, repeating an import of the last release adds nothing, and a copy of that directory is still refused${lastReleaseSuffix}`,
+  test.for(EARLIER_RELEASES)(
+    `after the upgrade, repeating an import of release %s adds nothing, and a copy of that directory is still refused${lastReleaseSuffix}`,
     { skip: !hasEtcd || !hasLastRelease },
-    async () => {
+    async (version) => {
       storeAt(etcd.endpoint);
-      const last = serverOf('last');
+      const earlier = serverOf(version);
       const original = join(temporaryDirectory(), 'data');
       const args = ['--port', '0', '--data-dir', original];
-      const server = await startServer({ isBare: true, dataDir: original, args, ...last });
+      const server = await startServer({ isBare: true, dataDir: original, args, ...earlier });
       await server.increment('x', 100);
       await server.kill('SIGTERM');
       const copy = await copyOf(original);
-      expect((await run(last.launcher ?? '', ['import', '--from', copy, '--store', store])).status).toBe(0);
+      expect((await run(earlier.launcher ?? '', ['import', '--from', copy, '--store', store])).status).toBe(
+        0,
+      );
 
       const upgraded = await onEtcd();
       expect(await upgraded.increment('x', 1)).toBe(101);
