@@ -40,6 +40,8 @@ interface SnapshotterOptions extends TruncationOptions {
 const MIN_DELAY_MS = 500;
 /** The interval between snapshots grows with their size: half an hour for each megabyte of the last snapshot. */
 const INTERVAL_MS_PER_BYTE = 1_800_000 / 2 ** 20;
+/** A snapshot checks the file of every segment, so each older segment lengthens the interval too. */
+const INTERVAL_MS_PER_SEGMENT = 500;
 /** The maximum interval between snapshots. `setTimeout` cannot wait longer than about 25 days. */
 const MAX_INTERVAL_MS = 20 * 86_400_000;
 /** The number of counters that a snapshot fetches from memory at a time. */
@@ -94,8 +96,13 @@ export class Snapshotter {
     this.#hasLogged = true;
     if (this.#running !== undefined || this.#closing) return;
     if (this.#failures === 0 && this.#hasOutgrown()) this.#start();
-    else if (this.#timer === undefined)
-      this.#startIn(Math.max(MIN_DELAY_MS, this.#nextMs - this.#options.clock.nowMs()));
+    else if (this.#timer === undefined) this.#startIn(this.#delayMs());
+  }
+
+  #delayMs(): number {
+    const { clock, log } = this.#options;
+    const nextMs = this.#nextMs + (log.newest - log.oldest) * INTERVAL_MS_PER_SEGMENT;
+    return Math.max(MIN_DELAY_MS, nextMs - clock.nowMs());
   }
 
   #startIn(delayMs: number): void {

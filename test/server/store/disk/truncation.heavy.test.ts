@@ -120,8 +120,18 @@ describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (ki
     const sim = await prepare(await large());
     const { snapshots } = sim.store.statistics;
     expect(await trickle(sim, 20)).toBeLessThan(20 * 1000);
-    expect(sim.store.statistics.snapshots).toBeGreaterThanOrEqual(snapshots + 19);
+    expect(sim.store.statistics.snapshots).toBeGreaterThan(snapshots + 3);
     expect(await recounted(killed(sim))).toBe(0);
+  });
+
+  test('reads its files hardly more often for one increment a second than an empty store does', async () => {
+    const readsOf = async (sim: SimDiskStore): Promise<number> => {
+      const { mock } = vi.spyOn(sim.files, 'pieces');
+      await trickle(sim, 60);
+      return mock.calls.length;
+    };
+    const empty = await SimDiskStore.begin(new MemoryFiles());
+    expect(await readsOf(await large())).toBeLessThan(2.5 * (await readsOf(empty)));
   });
 
   test('truncates its log when the log has grown to three times their size, and not before', async () => {
@@ -189,7 +199,8 @@ describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (ki
 
   test('does not start without its oldest segment after a snapshot that has not truncated the log', async () => {
     const sim = await large();
-    await trickle(sim, 1);
+    const { snapshots } = sim.store.statistics;
+    while (sim.store.statistics.snapshots === snapshots) await trickle(sim, 1);
     const files = killed(sim);
     const [oldest = ''] = segmentsOf(files);
     files.delete(oldest);
@@ -221,7 +232,7 @@ describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (ki
     test('saves them all at its next snapshot, and does not copy them at later snapshots', async () => {
       const sim = await large();
       damage(sim.files, segmentsOf(sim.files));
-      await trickle(sim, 1);
+      await trickle(sim, 4);
       expect(await recounted(sim.files.crash(nothing))).toBe(0);
       expect(await trickle(sim, 20)).toBeLessThan(20 * 1000);
     });
@@ -275,6 +286,7 @@ describe.each([VISITORS, KEYS])('a truncation that copies 3 MB of $kind', (kind)
   async function beforeTruncation(): Promise<SimDiskStore> {
     const sim = await SimDiskStore.begin(new MemoryFiles(), { minLogBytes: 2 ** 20, limits });
     await fill(sim, kind, 0, COUNT);
+    await sim.pass(10_000);
     sim.files.delete('counters-000001.log');
     sim.files.operations.length = 0;
     return sim;
