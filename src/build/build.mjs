@@ -52,6 +52,8 @@ const TEST_PROGRAMS = {
   'test/bench/hostile': 'test/bench/hostile.ts',
   'test/bench/backup': 'test/bench/backup.ts',
   'test/bench/visitors': 'test/bench/visitors.ts',
+  'test/bench/idle': 'test/bench/idle.ts',
+  'test/bench/truncation': 'test/bench/truncation.ts',
   'test/bench/import': 'test/bench/import.ts',
   'test/bench/moved': 'test/bench/moved.ts',
   'test/bench/log': 'test/bench/long-log.ts',

@@ -1,9 +1,12 @@
 /** The HTTP requests and loads with which the benchmarks measure a server. */
-import { readFileSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
+import { encodeFrame } from '../../src/server/store/disk/frame.ts';
+import { encodeRecord, type LogRecord } from '../../src/server/store/disk/record.ts';
 import { Connection, requestText } from '../support/http/connection.ts';
-import type { ServerProcess } from '../support/process/server-process.ts';
-import { type Figures, closedLoop, latencies } from './measure.ts';
+import { type ServerProcess, type Settings, startServer } from '../support/process/server-process.ts';
+import { type Figures, closedLoop, latencies, print, round } from './measure.ts';
 
 /**
  * Sends requests on the given number of connections. Each connection sends its next request when it has the last
@@ -46,19 +49,78 @@ export function batch(first: number, count: number): string {
   return requestText('POST', '/counters/incr', {}, JSON.stringify({ increments }));
 }
 
-/** Creates the counters key-0, key-1 and so on, by incrementing each once. */
-export async function fill({ port }: ServerProcess, counters: number): Promise<void> {
-  const size = 1000;
+/** Sends `count` requests, which must all succeed. */
+export async function send(
+  { port }: ServerProcess,
+  count: number,
+  request: (n: number) => string,
+  connections = 64,
+): Promise<void> {
   let next = 0;
   const drive = async (): Promise<void> => {
     const connection = await Connection.open(port);
-    for (let first = next; first < counters; first = next) {
-      next += size;
-      await ask(connection, batch(first, Math.min(size, counters - first)));
-    }
+    while (next < count) await ask(connection, request(next++));
     connection.close();
   };
-  await Promise.all(Array.from({ length: 64 }, drive));
+  await Promise.all(Array.from({ length: connections }, drive));
+}
+
+const BATCH = 1000;
+
+/** Creates the counters key-0, key-1 and so on, by incrementing each once. */
+export const fill = (server: ServerProcess, counters: number, connections?: number): Promise<void> =>
+  send(
+    server,
+    Math.ceil(counters / BATCH),
+    (n) => batch(n * BATCH, Math.min(BATCH, counters - n * BATCH)),
+    connections,
+  );
+
+/** Adds visitors to the counter `jobs`. Their ids are the numbers from `first` on, and `count` is a multiple of 1,000. */
+export function addVisitors(server: ServerProcess, count: number, first = 0): Promise<void> {
+  const request = (n: number): string => {
+    const from = first + n * BATCH;
+    const increments = Array.from({ length: BATCH }, (_, at) => ({ key: 'jobs', once: `${from + at}` }));
+    return requestText('POST', '/counters/incr', {}, JSON.stringify({ increments }));
+  };
+  return send(server, count / BATCH, request, 2);
+}
+
+/** Starts a cluster of three servers. */
+export async function cluster(
+  settings: Settings = {},
+): Promise<[ServerProcess, ServerProcess, ServerProcess]> {
+  const start = (n: number, ...peers: ServerProcess[]): Promise<ServerProcess> => {
+    const addresses = peers.flatMap(({ port }) => ['--peers', `127.0.0.1:${port}`]);
+    return startServer({ ...settings, args: ['--cluster', 'bench', '--node-id', `n${n}`, ...addresses] });
+  };
+  const first = await start(1);
+  return [first, await start(2, first), await start(3, first)];
+}
+
+/** Prints how long `work` takes, and the longest wait of another client that keeps incrementing meanwhile. */
+export async function probing(what: string, server: ServerProcess, work: Promise<unknown>): Promise<void> {
+  const startMs = performance.now();
+  const isOver = work.then(() => true);
+  let longestMs = 0;
+  do {
+    const askedMs = performance.now();
+    await server.increment('probe');
+    longestMs = Math.max(longestMs, performance.now() - askedMs);
+  } while (!(await Promise.race([isOver, pass(20, false)])));
+  const figures = `${round(performance.now() - startMs)} ms, longest wait ${round(longestMs)} ms`;
+  print(what, `${figures}, at most ${round(megabytes(server, 'VmHWM'))} MB`);
+}
+
+/** Returns the number of bytes that a process has written to disks. Linux counts whole pages. */
+export const writtenBytes = (pid: number): number =>
+  Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]);
+
+/** Appends records to the log of a stopped server. A record with `timeMs` sets the log's clock. */
+export function appendToLog(server: ServerProcess, records: readonly LogRecord[]): void {
+  const segments = server.files().filter((name) => name.endsWith('.log'));
+  const newest = join(server.dataDir, segments.toSorted().at(-1) ?? '');
+  appendFileSync(newest, Buffer.concat(records.map((record) => encodeFrame(encodeRecord(record)))));
 }
 
 /**

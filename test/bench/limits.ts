@@ -10,7 +10,7 @@ import { Connection, requestText } from '../support/http/connection.ts';
 import { eventually } from '../support/eventually.ts';
 import { endAll, finish } from '../support/process/program.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
-import { anyAmong, batch, fill, load, megabytes, metric } from './counters.ts';
+import { anyAmong, batch, cluster, fill, load, megabytes, metric, send } from './counters.ts';
 import { type Figures, inTurns, median, print, ratio, ratios, round } from './measure.ts';
 
 const [part = 'all', checkout] = process.argv.slice(2);
@@ -28,16 +28,6 @@ const numbered: Requests = () =>
 const visitor = () => ({ key: `post-${serial % 10_000}`, once: `visitor-${serial++}` });
 const visit: Requests = () => post('/counters/incr', { increments: [visitor()] });
 const visits: Requests = () => post('/counters/incr', { increments: Array.from({ length: 1000 }, visitor) });
-
-async function send({ port }: ServerProcess, count: number, request: Requests): Promise<void> {
-  let next = 0;
-  const drive = async (): Promise<void> => {
-    const connection = await Connection.open(port);
-    while (next < count) await connection.ask(request(next++));
-    connection.close();
-  };
-  await Promise.all(Array.from({ length: CONNECTIONS }, drive));
-}
 
 /** Prints the CPU time that a request takes on the server `full`, as a multiple of the time on an empty server. */
 async function beside(
@@ -61,21 +51,6 @@ async function beside(
 }
 
 const costs = (rounds: readonly Figures[]): number[] => rounds.map(({ engineUs }) => engineUs);
-
-async function cluster(): Promise<[ServerProcess, ServerProcess, ServerProcess]> {
-  const start = (n: number, ...peers: ServerProcess[]): Promise<ServerProcess> =>
-    startServer({
-      args: [
-        '--cluster',
-        'bench',
-        '--node-id',
-        `n${n}`,
-        ...peers.flatMap(({ port }) => ['--peers', `127.0.0.1:${port}`]),
-      ],
-    });
-  const first = await start(1);
-  return [first, await start(2, first), await start(3, first)];
-}
 
 /** Starts a server without peers whose counters have three totals each. */
 async function withThreeTotals(counters: number): Promise<ServerProcess> {

@@ -4,18 +4,14 @@
  * - `npm run bench -- visitors rate [NAME]` compares each kind of increment with the last release, or those with NAME.
  * - `npm run bench -- visitors scale [VISITORS]` fills a server, restarts it, and lets all its visitors expire at once.
  */
-import { appendFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
 import { HOUR_MS } from '../../src/common/runtime/clock.ts';
-import { encodeFrame } from '../../src/server/store/disk/frame.ts';
-import { encodeRecord } from '../../src/server/store/disk/record.ts';
 import { EtcdCluster, hasEtcd } from '../support/etcd/etcd-cluster.ts';
-import { Connection, requestText } from '../support/http/connection.ts';
+import { requestText } from '../support/http/connection.ts';
 import { serverOf } from '../support/process/last-release.ts';
 import { endAll, finish, run, temporaryDirectory } from '../support/process/program.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
-import { anyAmong, batch, load, megabytes, metric } from './counters.ts';
+import { anyAmong, appendToLog, batch, load, megabytes, metric, probing, send } from './counters.ts';
 import { inTurns, medians, print, ratio, round } from './measure.ts';
 
 const BATCH = 1000;
@@ -68,32 +64,8 @@ async function compareRates(store: StoreKind, only: string): Promise<void> {
 }
 
 /** Adds visitors in batches over two connections. */
-async function fill({ port }: ServerProcess, visitors: number): Promise<void> {
-  let left = visitors / BATCH;
-  const drive = async (): Promise<void> => {
-    const connection = await Connection.open(port);
-    while (left-- > 0) {
-      const { status, body } = await connection.ask(visits());
-      if (status !== 200) throw new Error(`status ${status}: ${body}`);
-    }
-    connection.close();
-  };
-  await Promise.all([drive(), drive()]);
-}
-
-/** Prints how long `work` takes, and the longest wait of another client that keeps incrementing meanwhile. */
-async function probing(what: string, server: ServerProcess, work: Promise<unknown>): Promise<void> {
-  const startMs = performance.now();
-  const isOver = work.then(() => true);
-  let longestMs = 0;
-  do {
-    const askedMs = performance.now();
-    await server.increment('probe');
-    longestMs = Math.max(longestMs, performance.now() - askedMs);
-  } while (!(await Promise.race([isOver, pass(20, false)])));
-  const figures = `${round(performance.now() - startMs)} ms, longest wait ${round(longestMs)} ms`;
-  print(what, `${figures}, at most ${round(megabytes(server, 'VmHWM'))} MB`);
-}
+const fill = (server: ServerProcess, visitors: number): Promise<void> =>
+  send(server, visitors / BATCH, visits, 2);
 
 /** With `--once-days 1`, the visitors of the first hour expire at this time on the log's clock. */
 const EXPIRY_MS = 25 * HOUR_MS;
@@ -102,16 +74,6 @@ const GRACE_MS = 5000;
 /** Lets the clock of a server jump ahead at SIGUSR2. A server on a disk would take that for a pause, and ignore it. */
 const JUMP = `let ahead = 0; const now = performance.now.bind(performance);
   performance.now = () => now() + ahead; process.on('SIGUSR2', () => (ahead = ${EXPIRY_MS}));`;
-
-/** Sets the clock of a stopped server's log to just before the expiry. */
-function ageLog(directory: string, names: readonly string[]): void {
-  const newest =
-    names
-      .filter((name) => name.endsWith('.log'))
-      .toSorted()
-      .at(-1) ?? '';
-  appendFileSync(join(directory, newest), encodeFrame(encodeRecord({ timeMs: EXPIRY_MS - GRACE_MS })));
-}
 
 async function measureScale(store: StoreKind, visitors: number): Promise<void> {
   const dataDir = temporaryDirectory();
@@ -129,7 +91,7 @@ async function measureScale(store: StoreKind, visitors: number): Promise<void> {
   const stopMs = performance.now();
   await first.kill('SIGTERM');
   print('  a stop', `${round(performance.now() - stopMs)} ms`);
-  if (store === 'disk') ageLog(dataDir, first.files());
+  if (store === 'disk') appendToLog(first, [{ timeMs: EXPIRY_MS - GRACE_MS }]);
 
   const second = await first.restart();
   const bytes = ((megabytes(second, 'VmRSS') - emptyMb) * 1_024_000) / visitors;
