@@ -10,6 +10,12 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
   const FIRST_WAIT_MS = 1000;
   const LONGEST_WAIT_MS = 10_000;
   const TIMEOUT_MS = 15_000;
+  const DAY_MS = 86_400_000;
+  /**
+   * How long after the click a like may be sent. This must be less than the server's `--once-days`, which is 30 by
+   * default, because a like counts again once the server has forgotten its visitor.
+   */
+  const RESEND_DAYS = 29;
   /** The counts of all forms that appear within this time are read together. */
   const GATHER_MS = 50;
   /** The maximum length of the query in a request for counts. Many proxies reject URLs longer than 8 KiB. */
@@ -47,7 +53,8 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
 
   /**
    * The latest known count of each post. A post is identified by the path of its form's action. Local storage has the
-   * visitor's state under the same path: 'sent' until the server has confirmed the like, and then 'liked'.
+   * visitor's state under the same path: 'sent' and the time of the click, as in 'sent 1798761600000', until the server
+   * has confirmed the like or it is too late to send it, and then 'liked'.
    */
   const likes = new Map();
   /** The posts for which this page is sending a like and has no response yet. */
@@ -80,12 +87,14 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
 
   /**
    * Sends a request, and retries it with backoff until the server accepts or refuses it. If a later call asks for the
-   * same URL in the meantime, the later call takes over the retries, and this one resolves with `{ ok: false }`.
+   * same URL in the meantime, the later call takes over the retries, and this one resolves with `{ ok: false }`. It also
+   * resolves with that if `maySend` returns false before an attempt.
    */
-  async function ask(url, request) {
+  async function ask(url, request, maySend = () => true) {
     const call = {};
     latestCalls.set(url, call);
     for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, LONGEST_WAIT_MS)) {
+      if (latestCalls.get(url) !== call || !maySend()) return { ok: false };
       const signal = AbortSignal.timeout?.(TIMEOUT_MS);
       const answer = await fetch(url, { ...request, signal }).catch(() => undefined);
       const json = await answer?.json().catch(() => undefined);
@@ -93,7 +102,6 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
       if (isFinal) return { ok: answer.ok, status: answer.status, json };
       // The random factor keeps all visitors from retrying at the same moment.
       await pause(waitMs * (0.5 + Math.random() / 2));
-      if (latestCalls.get(url) !== call) return { ok: false };
     }
   }
 
@@ -138,7 +146,7 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
   function catchUp(action) {
     const post = postOf(action);
     readSoon(action);
-    if (recall(post) === 'sent' && !sending.has(post)) void like(action);
+    if (recall(post)?.startsWith('sent') && !sending.has(post)) void like(action);
   }
 
   const allActions = () => [...document.querySelectorAll(FORMS)].map(actionOf);
@@ -228,20 +236,34 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
     list.parentElement.hidden = false;
   }
 
+  /**
+   * Whether the server still remembers the visitor, if it has counted the like with this state. That is unknown for a
+   * state without a time, and for a time more than a day ahead, which shows that the visitor's clock has been changed.
+   */
+  function isRecent(state) {
+    const days = (Date.now() - Number(state.split(' ')[1])) / DAY_MS;
+    return days > -1 && days < RESEND_DAYS;
+  }
+
   async function like(action) {
     const post = postOf(action);
+    const state = recall(post);
     sending.add(post);
-    // The server counts each visitor once, so retries are safe. `keepalive` lets the request finish if the visitor
-    // leaves.
+    // The server counts each visitor once, so retries are safe while the click is recent. `keepalive` lets the request
+    // finish if the visitor leaves.
     const request = { method: 'POST', keepalive: true };
-    const { ok, status, json } = await ask(withQuery(action, 'once', visitor()), request);
+    const { ok, status, json } = await ask(withQuery(action, 'once', visitor()), request, () =>
+      isRecent(state),
+    );
     sending.delete(post);
-    remember(post, ok ? 'liked' : '');
+    // A like without a response may have counted, so its button stays pressed.
+    const isRefused = !ok && status !== undefined;
+    remember(post, isRefused ? '' : 'liked');
     if (ok) {
       learn(post, json.new_value);
       changed.add(post);
       void showMost(action);
-    } else {
+    } else if (isRefused) {
       console.error(`likes.js: ${post} was not counted: ${json?.error?.message ?? status}`);
     }
     update();
@@ -257,7 +279,7 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
     const action = actionOf(form);
     // Only the first click starts a like, which is retried until the server answers. Later clicks refresh the count.
     if (!recall(postOf(action))) {
-      remember(postOf(action), 'sent');
+      remember(postOf(action), `sent ${Date.now()}`);
       void like(action);
     } else if (!sending.has(postOf(action))) {
       catchUp(action);
