@@ -101,7 +101,7 @@ export class Preparation {
    * appends its limits, which it has to write anyway.
    */
   async #switchFormat(): Promise<void> {
-    await this.#log.append({ type: 'limits', limits: limitsFrom(this.#options.limits) });
+    await this.#appendLimits();
     this.#options.info(
       `switched the log in etcd to format ${FORMAT}, which versions before 5.0.0 cannot read`,
     );
@@ -141,23 +141,29 @@ export class Preparation {
   async #setLimits(): Promise<void> {
     // etcd has been restored to a time before the switch. Do not wait for the slots, which new servers may hold.
     if (this.#log.state.needsSwitch) await this.#switchFormat();
-    const limits = limitsFrom(this.#options.limits);
-    const before = this.#log.state.limits;
-    if (this.#needsLimits && !isDeepStrictEqual(limits, before)) {
-      await this.#log.append({ type: 'limits', limits });
-      const changed = FLAGS.filter(([name]) => !isDeepStrictEqual(limits[name], before[name])).map(
-        ([, flag]) => flag,
-      );
-      const isFirst = isDeepStrictEqual(before, limitsFrom({}));
-      const exception = changed.includes('--count-views')
-        ? ', except that each server still admits views by its own --count-views'
-        : '';
-      if (!isFirst)
-        this.#options.warn(
-          `this server has changed ${changed.join(', ')} for all servers of this store${exception}; give them all the same settings`,
-        );
-    }
+    const areStored = isDeepStrictEqual(limitsFrom(this.#options.limits), this.#log.state.limits);
+    if (this.#needsLimits && !areStored) await this.#appendLimits();
     this.#needsLimits = false;
+  }
+
+  /** Appends this server's limits to the log, and warns if they replace other limits that a server has set. */
+  async #appendLimits(): Promise<void> {
+    const limits = limitsFrom(this.#options.limits);
+    const { limits: before, needsSwitch } = this.#log.state;
+    await this.#log.append({ type: 'limits', limits });
+    const isFirst = isDeepStrictEqual(before, limitsFrom({}));
+    // The current format comes with a higher default for `--max-visitors`, so nearly every switch raises that limit.
+    const expected = needsSwitch
+      ? { ...before, maxVisitors: Math.max(before.maxVisitors, limits.maxVisitors) }
+      : before;
+    const changed = changedFlags(expected, limits);
+    if (isFirst || changed.length === 0) return;
+    const exception = changed.includes('--count-views')
+      ? ', except that each server still admits views by its own --count-views'
+      : '';
+    this.#options.warn(
+      `this server has changed ${changed.join(', ')} for all servers of this store${exception}; give them all the same settings`,
+    );
   }
 }
 
@@ -170,6 +176,9 @@ const FLAGS: readonly (readonly [keyof Limits, string])[] = [
   ['maxVisitors', '--max-visitors'],
   ['viewsPrefixes', '--count-views'],
 ];
+
+const changedFlags = (before: Limits, after: Limits): string[] =>
+  FLAGS.filter(([name]) => !isDeepStrictEqual(before[name], after[name])).map(([, flag]) => flag);
 
 /** Converts an EtcdError into an ApiError, and returns an ApiError unchanged. Any other error is thrown again. */
 function refusalFrom(error: unknown): ApiError {

@@ -4,6 +4,7 @@ import { HOUR_MS } from '../../../../src/common/runtime/clock.ts';
 import { decodeEntry, limitsFrom } from '../../../../src/server/store/etcd/entry.ts';
 import { Keyspace } from '../../../../src/server/store/etcd/keys.ts';
 import { LogState } from '../../../../src/server/store/etcd/log-state.ts';
+import type { StoreLimits } from '../../../../src/server/store/store.ts';
 import { EtcdSite, LIMITS, type SiteServer } from '../../../support/etcd/etcd-site.ts';
 import { orCode } from '../store-client.ts';
 import { format1Hash } from './format-1.ts';
@@ -11,6 +12,7 @@ import { format1Hash } from './format-1.ts';
 const keys = new Keyspace('');
 const WINDOW_MS = 10 * HOUR_MS;
 const OLD_SLOT = 'holder/node-7';
+const OLD_LIMITS: StoreLimits = { ...LIMITS, maxVisitors: 3, onceWindowMs: WINDOW_MS };
 
 /** Writes what a server of 4.1.0 with room for three visitors would write. It never reads the entries of others. */
 class OldServer {
@@ -22,10 +24,7 @@ class OldServer {
   constructor(site: EtcdSite) {
     this.#site = site;
     site.put({ [OLD_SLOT]: 'claim 192.0.2.1:8080' });
-    this.#append(0, {
-      type: 'limits',
-      limits: limitsFrom({ ...LIMITS, maxVisitors: 3, onceWindowMs: WINDOW_MS }),
-    });
+    this.#append(0, { type: 'limits', limits: limitsFrom(OLD_LIMITS) });
   }
 
   /** Appends a like for each letter of `visitors`. */
@@ -79,10 +78,11 @@ test('a new server writes nothing while an old server holds a slot, says why, an
   expect(site.all('holder')).toHaveLength(1);
 });
 
-test('waiting servers accept increments soon after the last old server has stopped, and log the switch without a warning about limits', async () => {
+test('waiting servers accept increments soon after the last old server has stopped, and log the switch without a warning if they only raise --max-visitors', async () => {
   const site = new EtcdSite();
   const old = new OldServer(site);
-  const [first, second] = [await site.open(), await site.open()];
+  const limits = { ...OLD_LIMITS, maxVisitors: 30 };
+  const [first, second] = [await site.open({ limits }), await site.open({ limits })];
   old.stop();
   await site.pass(1000);
   expect([await like(first, 'a'), await like(second, 'b')]).toEqual([1, 2]);
@@ -90,6 +90,41 @@ test('waiting servers accept increments soon after the last old server has stopp
   expect([...first.said, ...second.said].join()).not.toContain('has changed');
   const later = await site.open();
   expect([await like(later, 'c'), switchesOf(later)]).toEqual([3, 0]);
+});
+
+const warningsOf = ({ said }: SiteServer): string[] => said.filter((line) => line.includes('has changed'));
+const warningAbout = (flags: string): unknown =>
+  expect.stringContaining(`has changed ${flags} for all servers`);
+
+test.each<[string, Partial<StoreLimits>, string]>([
+  ['shortens the window for visitors', { onceWindowMs: HOUR_MS }, '--once-days'],
+  ['lowers the limit on visitors', { maxVisitors: 2 }, '--max-visitors'],
+  ['raises the limits on counters and visitors', { maxCounters: 200_000, maxVisitors: 30 }, '--max-counters'],
+])(
+  'a server that switches the log and %s warns once, and names only the setting at risk',
+  async (_, changes, flag) => {
+    const site = new EtcdSite();
+    new OldServer(site).stop();
+    const limits = { ...OLD_LIMITS, ...changes };
+    const server = await site.open({ limits });
+    expect([switchesOf(server), warningsOf(server)]).toEqual([1, [warningAbout(flag)]]);
+    expect(warningsOf(await site.open({ limits }))).toEqual([]);
+  },
+);
+
+test('a server that switches the log with the same settings as the old servers does not warn', async () => {
+  const site = new EtcdSite();
+  new OldServer(site).stop();
+  const server = await site.open({ limits: OLD_LIMITS });
+  expect([switchesOf(server), warningsOf(server)]).toEqual([1, []]);
+});
+
+test('a server that raises --max-visitors after the switch warns about it', async () => {
+  const site = new EtcdSite();
+  new OldServer(site).stop();
+  await site.open({ limits: OLD_LIMITS });
+  const later = await site.open({ limits: { ...OLD_LIMITS, maxVisitors: 30 } });
+  expect(warningsOf(later)).toEqual([warningAbout('--max-visitors')]);
 });
 
 test('a server that creates a store does not log a switch', async () => {
