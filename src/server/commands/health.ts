@@ -1,4 +1,9 @@
-/** Runs `g-counter-server health`, which asks a server whether it accepts increments. */
+/**
+ * Runs `g-counter-server health`, which asks a server whether it accepts increments.
+ *
+ * Another program can hold the port while the server is down, so the first request has no token. Only if the response is
+ * an unhealthy server's, without its reason, does a second request send the token to learn that reason.
+ */
 import { readFileSync } from 'node:fs';
 import { stderr, stdout } from 'node:process';
 import type { Environment, Settings } from '../../common/cli/settings.ts';
@@ -17,8 +22,11 @@ with 0 if the server accepts increments, and with 1 otherwise.
 Pass the same --port, --host and --tls-cert as to the server. In a container,
 you can omit them: the default is the options that the container started with.
 
-A private server only says why it is unhealthy if it gets a token, from
---token-file, TOKEN_FILE or TOKEN. The exit status does not depend on the token.`;
+If an unhealthy server does not give its reason, the command asks again with the
+token from --token-file, TOKEN_FILE or TOKEN. Over TLS, it sends no token, so
+look in the server's log. The exit status does not depend on the token.`;
+
+const TLS_OBSTACLE = "this command does not verify TLS certificates. Look for the reason in the server's log";
 
 /**
  * Prints the local server's health and sets the exit status. Rejects if the server does not respond or a flag is
@@ -32,14 +40,21 @@ export async function showHealth(args: string[], environment: Environment): Prom
   const settings = serverSettingsFrom(args.length === 0 ? argumentsOfContainer() : args, environment);
   const { port, host } = serverFlags;
   const options = settings.valuesOf({ port, host, tlsCert: tlsFlags.tlsCert });
-  const { token, obstacle } = tokenFrom(settings, args.length > 0);
-  const { isOk, body } = await askHealth({ ...options, isTls: options.tlsCert !== undefined }, token);
-  stdout.write(`${body}\n`);
-  if (!isOk && obstacle !== undefined) {
+  const address = { ...options, isTls: options.tlsCert !== undefined };
+  const { token, obstacle } = address.isTls
+    ? { obstacle: TLS_OBSTACLE }
+    : tokenFrom(settings, args.length > 0);
+  const first = await askHealth(address);
+  const lacksReason = first.kind === 'unexplained';
+  // The second request can only add the reason. If it fails, the first response is still the server's answer.
+  const second =
+    lacksReason && token !== undefined ? await askHealth(address, token).catch(() => undefined) : undefined;
+  stdout.write(`${second?.kind === 'explained' ? second.body : first.body}\n`);
+  if (lacksReason && obstacle !== undefined) {
     const warning = `g-counter-server: no token was sent, so the response may lack its reason: ${obstacle}`;
     stderr.write(`${wrap(warning).join('\n')}\n`);
   }
-  process.exitCode = isOk ? 0 : 1;
+  process.exitCode = first.kind === 'ok' ? 0 : 1;
 }
 
 /**

@@ -3,14 +3,17 @@
  * learns from `/health` why it does not.
  */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { createServer, type RequestListener } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { serverArgumentsIn } from '../../../src/server/commands/health.ts';
 import { until } from '../../support/eventually.ts';
+import { listen, portOf } from '../../support/http/proxy.ts';
 import { type Exit, minimalEnv, run, temporaryDirectory } from '../../support/process/program.ts';
 import { nobody } from '../../support/process/servers.ts';
 import { type ServerProcess, type Settings, startServer } from '../../support/process/server-process.ts';
-import { Certificate } from '../../support/process/tls.ts';
+import { Certificate, tlsFixture } from '../../support/process/tls.ts';
 
 const health = (...args: string[]): Promise<Exit> => run('bin/g-counter-server', ['health', ...args]);
 
@@ -184,4 +187,72 @@ describe('the health command', () => {
       });
     },
   );
+});
+
+describe('the health command, with a token and another program at its port,', () => {
+  type Answer = readonly [status: number, body: string];
+  const UNHEALTHY: Answer = [503, '{"status":"read-only","node_id":"node-1"}'];
+
+  /**
+   * Runs the command against a listener that answers a request without a token with `answer`. A request with a token gets
+   * `answerToToken`, or loses its connection if that is undefined. Returns the exit, and whether a token has arrived.
+   */
+  async function askListener(
+    answer: Answer,
+    { answerToToken, isTls = false }: { answerToToken?: Answer | undefined; isTls?: boolean } = {},
+  ): Promise<Exit & { hasSentToken: boolean }> {
+    let hasSentToken = false;
+    const respond: RequestListener = ({ headers }, response) => {
+      const hasToken = headers.authorization !== undefined;
+      hasSentToken ||= hasToken;
+      const chosen = hasToken ? answerToToken : answer;
+      if (chosen === undefined) response.destroy();
+      else response.writeHead(chosen[0]).end(chosen[1]);
+    };
+    const other = { cert: readFileSync(tlsFixture('other.pem')), key: readFileSync(tlsFixture('other.key')) };
+    const port = portOf(await listen(isTls ? createTlsServer(other, respond) : createServer(respond)));
+    const tlsArgs = isTls ? new Certificate('first').args : [];
+    const exit = await until(async () => {
+      const asked = await health('--port', `${port}`, '--token-file', join(directory, 'token'), ...tlsArgs);
+      return !asked.stderr.includes('no response') && asked;
+    });
+    return { ...exit, hasSentToken };
+  }
+
+  test.each<[string, Answer]>([
+    ["a healthy server's", [200, '{"status":"ok","node_id":"node-1"}']],
+    ["a starting server's, which has no reason", [503, '{"status":"starting"}']],
+    ['one that has its reason', [503, '{"status":"out","node_id":"node-1","reason":"removed"}']],
+    ['a page with status 200', [200, '<p>Another program']],
+    ['a page with status 503', [503, '<p>No "node_id" is available']],
+    ['other JSON with status 503', [503, 'null']],
+    ['JSON with a node id and status 404', [404, '{"status":"not found","node_id":"a"}']],
+  ])('prints the answer and sends no token if the answer is %s', async (_, [status, body]) => {
+    expect(await askListener([status, body])).toEqual({
+      status: status === 200 ? 0 : 1,
+      stdout: `${body}\n`,
+      stderr: '',
+      hasSentToken: false,
+    });
+  });
+
+  test('sends no token over TLS, and points to the log for the reason', async () => {
+    expect(await askListener(UNHEALTHY, { isTls: true })).toEqual({
+      status: 1,
+      stdout: `${UNHEALTHY[1]}\n`,
+      stderr: expect.stringMatching(/no token was sent[^]*TLS[^]*\slog\s/),
+      hasSentToken: false,
+    });
+  });
+
+  test.each<[string, Answer | undefined]>([
+    ['loses its connection', undefined],
+    ['is refused', [431, '']],
+  ])('prints the first answer if the request with the token %s', async (_, answerToToken) => {
+    expect(await askListener(UNHEALTHY, { answerToToken })).toMatchObject({
+      status: 1,
+      stdout: `${UNHEALTHY[1]}\n`,
+      hasSentToken: true,
+    });
+  });
 });
