@@ -250,6 +250,18 @@ describe.skipIf(!hasChromium)(`the form that adds${chromiumSuffix}`, () => {
     expect(await outcomesOf(page)).toEqual(['Added 3 to “y”.', 'Added 2 to “x”.']);
   });
 
+  test('is empty after Back has loaded the page again, so that an old amount is not added to the next key', async () => {
+    const { server, page } = await open();
+    // A page with a listener for `unload` stays out of the back/forward cache, which would keep the whole form.
+    await page.evaluate(`addEventListener('unload', () => {})`);
+    await page.locator('#add-key').fill('tea');
+    await page.locator('#add-amount').fill('500');
+    await page.goto(`http://127.0.0.1:${server.port}/robots.txt`);
+    await page.goBack();
+    await page.locator('#state', { hasText: 'live' }).waitFor();
+    expect(await fieldsOf(page)).toEqual(['', '']);
+  });
+
   test('shows the refusals of two overlapping increments, and puts only the later one back', async () => {
     const { server, page } = await open(['--max-counters', '1']);
     await server.increment('first');
