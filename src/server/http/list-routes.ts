@@ -142,7 +142,8 @@ function pageReply(
 
 const EVENT_STREAM = {
   'content-type': 'text/event-stream',
-  'cache-control': 'no-store',
+  // Without `no-transform`, a proxy that compresses responses holds the events back until its buffer is full.
+  'cache-control': 'no-store, no-transform',
   // Without this header, nginx buffers the stream and delays the events.
   'x-accel-buffering': 'no',
 };

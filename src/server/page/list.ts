@@ -61,9 +61,13 @@ export class CounterList {
     return this.#prefix;
   }
 
-  /** Whether the latest request has failed, and no other is pending. A slow request must be allowed to finish. */
-  get needsRetry(): boolean {
-    return this.#failure !== undefined && this.#held === undefined;
+  get hasPendingRequest(): boolean {
+    return this.#held !== undefined;
+  }
+
+  /** Whether the latest request that has finished was a failure. */
+  get hasFailed(): boolean {
+    return this.#failure !== undefined;
   }
 
   /** Whether the token is valid, but does not permit listing the keys with this prefix. */
@@ -269,7 +273,7 @@ export class CounterList {
 
   #showStatus(): void {
     const size = this.#end === undefined ? 0 : this.#rows.size;
-    const hasFailed = this.#failure !== undefined;
+    const { hasFailed } = this;
     const isFiltered = this.#prefix !== '';
     const isKnownEmpty = size === 0 && this.#end === null && !hasFailed;
     const isLoading = this.#end === undefined && !hasFailed;

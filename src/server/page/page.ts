@@ -2,8 +2,8 @@
  * The entry point of the page at `GET /`, which shows the server's health, its peers and its counters.
  *
  * This module connects the parts of the page and runs two timers. Every second, it samples the counters for their trend
- * lines and fetches the peers. Every five seconds, it checks the server's health, and if necessary reconnects and
- * checks the token and its permissions again.
+ * lines and fetches the peers. Every five seconds, it checks the server's health, and if necessary reconnects, reloads
+ * the list, and checks the token and its permissions again.
  */
 import { setUpAddForm } from './add-form.ts';
 import { checkToken } from './api.ts';
@@ -106,8 +106,11 @@ function repair(): void {
   void updateHealth();
   // A refused request is repeated less often, because each refusal ends up in the log of a proxy.
   if (arePeersRefused()) void refreshPeers();
+  // A proxy can hold the event stream back, and reloading is then the only way to keep the list current.
+  const isOutdated = list.hasFailed || !watch.isOpen;
   if (watch.isClosed) watch.open(list.prefix);
-  else if (list.needsRetry) void list.load();
+  // A new request would abort the pending one, so a slow server could never deliver the list.
+  else if (isOutdated && !list.hasPendingRequest) void list.load();
 }
 
 async function updateHealth(): Promise<void> {

@@ -19,18 +19,27 @@ interface WatchEvents {
 
 /** The stream counts as dead after this long without data. Servers send a heartbeat every 15 s. */
 const SILENCE_MS = 40_000;
+/**
+ * A stream is given up if its first data takes longer than this. Servers begin every stream with an event, so late data
+ * means that a proxy passes the events on in batches, and that later events would be late too.
+ */
+const MAX_START_MS = 10_000;
 
 export class CounterWatch {
   readonly #events: WatchEvents;
   #stream: AbortController | undefined;
   #isOpen = false;
-  /** When data last arrived. This is wall-clock time, because that keeps advancing while the machine sleeps. */
+  /**
+   * When data last arrived, or when the stream was requested if none has. This is wall-clock time, because that keeps
+   * advancing while the machine sleeps.
+   */
   #lastDataMs = 0;
 
   constructor(events: WatchEvents) {
     this.#events = events;
   }
 
+  /** Whether events are arriving. The headers do not show that, because a proxy can send them and hold back the rest. */
   get isOpen(): boolean {
     return this.#isOpen && Date.now() - this.#lastDataMs < SILENCE_MS;
   }
@@ -70,14 +79,16 @@ export class CounterWatch {
     });
     const reader = ok ? body?.getReader() : undefined;
     if (reader === undefined) return;
-    this.#isOpen = true;
-    this.#events.onState();
     const decoder = new TextDecoder();
     let text = '';
     for (;;) {
       const { done, value } = await reader.read();
       if (done || signal.aborted) return;
+      const isFirst = !this.#isOpen;
+      if (isFirst && Date.now() - this.#lastDataMs > MAX_START_MS) return;
       this.#lastDataMs = Date.now();
+      this.#isOpen = true;
+      if (isFirst) this.#events.onState();
       const events = (text + decoder.decode(value, { stream: true })).split('\n\n');
       text = events.pop() ?? '';
       for (const event of events) {

@@ -32,7 +32,10 @@ async function idAfterReset(stream: EventStream): Promise<string> {
 test('a new watcher gets a reset event, and then the full state of a counter after each change', async () => {
   await server.increment('whole', 5);
   const stream = await watch('whole');
-  expect(stream.headers).toMatchObject({ 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
+  expect(stream.headers).toMatchObject({
+    'content-type': 'text/event-stream',
+    'cache-control': 'no-store, no-transform',
+  });
   await idAfterReset(stream);
   await server.merge('whole', new Map([['other', 2]]));
   const nodes = new Map(Object.entries({ [await server.replicaId('whole')]: 5, other: 2 }));

@@ -17,7 +17,7 @@ export const LISTS = /\/counters\?/;
 /** Opens the page until the test ends. The page's clock runs normally, but a test can advance it. */
 export async function openPage(
   browser: Browser,
-  server: ServerProcess,
+  server: Pick<ServerProcess, 'port'>,
   options: BrowserContextOptions = {},
 ): Promise<Page> {
   const page = await browser.newPage(options);
