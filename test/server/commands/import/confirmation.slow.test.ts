@@ -12,6 +12,7 @@ const PLAIN = 'tea,150\n';
 const BREAKDOWN = 'page,country,views\ntea,DE,100\ntea,FR,50\nfog,DE,7\n';
 const SUBTOTAL = 'page,month,views\ntea,2026-01,100\ntea,2026-02,50\ntea,,150\n';
 const TOTAL = 'page,views\ntea,100\nfog,30\nmoss,20\nAll pages,150\n';
+const RUNNING_TOTALS = `page,date,views\n${[1, 2, 3, 4, 5, 6, 7].map((day) => `tea,2026-01-0${day},${10 * day}\n`).join('')}`;
 
 const server = await startServer();
 let prefixes = 0;
@@ -61,6 +62,7 @@ describe('import in a script', () => {
   test.each([
     ['a subtotal', SUBTOTAL, 0, 300],
     ['a total', TOTAL, 0, 100],
+    ['running totals', RUNNING_TOTALS, 0, 280],
     ["the counts of the server's own export", 'key,value\ntea,40\n', 40, 80],
   ])(
     'import in a script needs --force as well as --yes for a file with %s',

@@ -36,7 +36,7 @@ export interface Counts {
    * empty for other files, and when `--prefix` makes the keys differ from the exported keys.
    */
   readonly exportedTotals: ReadonlyMap<string, ReadonlyMap<string, number>>;
-  /** Lines for the user that describe the file's format, the parts that are not read, and the chosen columns. */
+  /** Lines for the user about the file's format, the parts that are not read, the chosen columns, and summed dates. */
   readonly reading: readonly string[];
   /** Lines for the user about other possible problems in the file. Most of them begin with "warning:". */
   readonly remarks: readonly string[];
@@ -68,7 +68,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   const reader = new CountReader(options.thousands, table.mayHaveDecimalComma);
   const keyRemarks = new KeyRemarks(options);
   const encodedKeys = options.encoding === undefined ? undefined : new EncodedKeys(options.encoding);
-  const sharedKeys = new SharedKeys(table, columns);
+  const sharedKeys = new SharedKeys(table, columns, reader);
   const totalRows = new TotalRows();
   const subtotals = new Subtotals();
   const invalidPaths = new InvalidPaths();
@@ -148,7 +148,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   if (table.missingFlag !== undefined) {
     throw new BadFile(`the counts are in a nested part of the file: add ${table.missingFlag}`);
   }
-  const reading = [format, ...unread, ...readingOf(table, columns)];
+  const reading = [format, ...unread, ...readingOf(table, columns), ...sharedKeys.linesOnDates()];
   const exportedTotals = options.prefix ? new Map() : exportedTotalsOf(table);
   return { byKey, rows, skipped, isExport, exportedTotals, reading, remarks, overcountWarnings };
 }

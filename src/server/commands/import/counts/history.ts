@@ -1,6 +1,6 @@
 /**
  * Recognizes the rows of a history, such as an export with one row for each page and day. Summing such rows is what the
- * user wants, so import does not warn about them.
+ * user wants, unless they are running totals (see running-totals.ts).
  */
 import { isCalendarName, isCountedFromZero, isIdName } from './column-names.ts';
 import { type Column, isDate } from './columns.ts';
@@ -31,6 +31,16 @@ export class History {
   periodOf(row: readonly Cell[]): string {
     const dated = this.#columns.filter(({ index, formOf }) => formOf(textOf(row[index])) !== '');
     return dated.map(({ index }) => textOf(row[index])).join('\t');
+  }
+
+  /** Returns the cells that are neither dates nor numbers as one text, such as the country in a breakdown. */
+  labelsOf(row: readonly Cell[]): string {
+    let labels = '';
+    for (const { index, formOf } of this.#columns) {
+      const text = textOf(row[index]);
+      if (formOf(text) === '' && !isMeasure(text)) labels += `\t${text}`;
+    }
+    return labels;
   }
 
   /**
@@ -79,8 +89,12 @@ function formsIn({ name, cells }: Column): FormOfDate {
   };
   const forms = new Map<string, string>();
   return (text) => {
-    const form = forms.get(text) ?? (isDateHere(text) ? formOfDate(text) : '');
-    if (forms.size < MAX_CACHED) forms.set(text, form);
+    const known = forms.get(text);
+    if (known !== undefined) return known;
+    // A full cache is emptied, because the same cell is looked up several times while its row is compared.
+    if (forms.size === MAX_CACHED) forms.clear();
+    const form = isDateHere(text) ? formOfDate(text) : '';
+    forms.set(text, form);
     return form;
   };
 }

@@ -7,11 +7,16 @@
 import { isIdName, isPeriodName, isPlainKeyName } from './column-names.ts';
 import { type Column, type Columns, columnsOf, argumentFor, isDate, isUsed, labelOf } from './columns.ts';
 import { History } from './history.ts';
+import type { CountReader } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
+import { RunningTotals } from './running-totals.ts';
 import { BadFile, type Cell, MAX_LISTED, shown, someOf, type Table } from './table.ts';
 
 /** The number of columns that the warning names. */
 const MAX_NAMED_COLUMNS = 4;
+
+const SUMMED_ACROSS_DATES =
+  'the rows of a key are summed across dates, so each row must have the count of its own period alone';
 
 /** The columns in which rows with the same key differ, and the first key that has such rows. */
 interface Differences {
@@ -23,6 +28,8 @@ interface Differences {
   readonly subtotal: string | undefined;
   /** The line of the first row with the key and date of an earlier row, as happens when overlapping exports are joined. */
   readonly copyLine: number | undefined;
+  /** The warning that the rows look like running totals, if they do. */
+  readonly ofRunningTotals: readonly string[];
 }
 
 interface Findings {
@@ -41,12 +48,14 @@ const NOTHING: Findings = { kind: undefined, warnings: [], overcountWarnings: []
 export class SharedKeys {
   readonly #table: Table;
   readonly #chosen: Columns;
+  readonly #reader: CountReader;
   /** Keys that occur in more than one row, as the file writes them. */
   readonly #repeated = new Set<string>();
 
-  constructor(table: Table, chosen: Columns) {
+  constructor(table: Table, chosen: Columns, reader: CountReader) {
     this.#table = table;
     this.#chosen = chosen;
+    this.#reader = reader;
   }
 
   /** Records that a row has the same key as an earlier row. */
@@ -63,18 +72,19 @@ export class SharedKeys {
     if (this.#repeated.size === 0) return NOTHING;
     const all = columnsOf(this.#table);
     const key = all[this.#chosen.key];
-    const others = all.filter((each) => isUsed(each) && each !== key && each.index !== this.#chosen.count);
+    const others = this.#othersAmong(all);
     const differences = others.length === 0 ? undefined : this.#differencesIn(others);
     if (key === undefined || differences === undefined) return NOTHING;
 
-    const { example, columns, suspect, subtotal, copyLine } = differences;
+    const { example, columns, suspect, subtotal, copyLine, ofRunningTotals } = differences;
     const candidates = keyCandidatesAmong(columns);
     if (isOneCounter && !isKeyChosen && !namesOnePage(example, key) && candidates.length > 0) {
       throw oneCounterRefusal(example, key, candidates, all);
     }
     if (suspect === undefined) {
       const overlap = `line ${copyLine} has the same key and date as an earlier row, and both are summed. If the file joins exports that overlap, remove the repeated rows`;
-      return { kind: 'history', warnings: [], overcountWarnings: copyLine === undefined ? [] : [overlap] };
+      const ofOverlap = copyLine === undefined ? [] : [overlap];
+      return { kind: 'history', warnings: [], overcountWarnings: [...ofRunningTotals, ...ofOverlap] };
     }
     const labels = columns.slice(0, MAX_NAMED_COLUMNS).map(({ name, index }) => labelOf(name, index));
     const differing = `${labels.length === 1 ? 'column' : 'columns'} ${labels.join(', ')}`;
@@ -82,20 +92,40 @@ export class SharedKeys {
       `warning: rows with the same key, such as ${shown(suspect)}, are summed although they differ in ${differing}. If they count different things, choose other keys with --key-column`,
     ];
     const remedy = 'If such rows are subtotals, remove them, or the keys count twice';
-    return {
-      kind: 'breakdown',
-      warnings,
-      overcountWarnings: subtotal === undefined ? [] : [`${subtotal}. ${remedy}`],
-    };
+    const ofSubtotal = subtotal === undefined ? [] : [`${subtotal}. ${remedy}`];
+    return { kind: 'breakdown', warnings, overcountWarnings: [...ofRunningTotals, ...ofSubtotal] };
+  }
+
+  /**
+   * Returns a line for the preview if counts are summed and the file has several dates. No rule can recognize every file
+   * whose periods overlap, such as one with the views of the last 14 days for each day, so the user has to check that.
+   */
+  linesOnDates(): string[] {
+    if (this.#repeated.size === 0 || this.#chosen.count === undefined) return [];
+    const history = new History(this.#othersAmong(columnsOf(this.#table)));
+    const periods = new Set<string>();
+    for (const { cells } of this.#table.rows()) {
+      const period = history.periodOf(cells);
+      if (period !== '') periods.add(period);
+      if (periods.size > 1) return [SUMMED_ACROSS_DATES];
+    }
+    return [];
+  }
+
+  /** Returns the columns that hold neither the keys nor the counts. */
+  #othersAmong(all: readonly Column[]): Column[] {
+    const { key, count } = this.#chosen;
+    return all.filter((each) => isUsed(each) && each.index !== key && each.index !== count);
   }
 
   /**
    * Reads the rows again, and compares each row that has a repeated key with the first row that has that key. It also
    * compares the row with the first row for the same key and date, because two posts with one title can each have a
-   * history.
+   * history. The same pass looks for running totals, because reading a large file takes seconds.
    */
   #differencesIn(others: readonly Column[]): Differences | undefined {
     const history = new History(others);
+    const runningTotals = new RunningTotals();
     const firstOfKey = new Map<string, readonly Cell[]>();
     // This map can get an entry for every row, so it holds the other cells as one text, which needs far less memory.
     const firstOfPeriod = new Map<string, string>();
@@ -107,7 +137,12 @@ export class SharedKeys {
     for (const { cells, line } of this.#table.rows()) {
       const name = String(cells[this.#chosen.key] ?? '');
       if (!this.#repeated.has(name)) continue;
-      const period = [name, history.periodOf(cells)].join('\n');
+      const dates = history.periodOf(cells);
+      const count = this.#countCellOf(cells);
+      if (dates !== '' && count !== '') {
+        runningTotals.add([name, history.labelsOf(cells)].join('\n'), dates, this.#reader.read(count, line));
+      }
+      const period = [name, dates].join('\n');
       const rest = others.map(({ index }) => cells[index] ?? '').join('\t');
       const earlierRest = firstOfPeriod.get(period);
       if (earlierRest === undefined) firstOfPeriod.set(period, rest);
@@ -129,9 +164,15 @@ export class SharedKeys {
       else if (history.mixesPeriods(cells, first))
         subtotal ??= `a row of ${shown(name)} has another kind of date than its other rows, or none`;
     }
-    return example === undefined
-      ? undefined
-      : { example, suspect, subtotal, copyLine, columns: others.filter((column) => differing.has(column)) };
+    if (example === undefined) return undefined;
+    const columns = others.filter((column) => differing.has(column));
+    return { example, suspect, subtotal, copyLine, columns, ofRunningTotals: runningTotals.warnings() };
+  }
+
+  /** Returns '' with `--count-rows`, and for a row that `--skip-empty` has left out. */
+  #countCellOf(row: readonly Cell[]): Cell {
+    const { count } = this.#chosen;
+    return count === undefined ? '' : (row[count] ?? '');
   }
 
   /** Whether a row counts 1. A list of events has many such rows for one key and date. */
