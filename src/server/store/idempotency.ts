@@ -147,9 +147,13 @@ export class IdempotencyRecords {
     return this.#byId.size;
   }
 
-  /** The sum of `bytesOfRecord` over all records. */
-  get bytes(): number {
-    return this.#bytes;
+  /**
+   * Returns the size of the records, with `extraBytes` added for each. Expired records count until a new key makes
+   * `hasRoomFor` drop them, or until all records have expired, because dropping a million at once takes about a second.
+   */
+  bytesAt(nowMs: number, extraBytes: number): number {
+    const isAnyFresh = this.#newest !== undefined && this.#isFresh(this.#newest.record, nowMs);
+    return isAnyFresh ? this.#bytes + extraBytes * this.size : 0;
   }
 
   setLimits(limits: IdempotencyLimits): void {
@@ -221,6 +225,9 @@ export class IdempotencyRecords {
    * Adds a record that was read from the log, unless a newer record has the same id. Call `sort` after the last one.
    */
   restore(id: string, record: IdempotencyRecord, segment: number): void {
+    // The name of a client whose records had expired may have been used again, and its old `done` must not hide this record.
+    const client = numberedFrom(id)?.client;
+    if (client !== undefined) this.#trim(client, record.timeMs);
     if ((this.#byId.get(id)?.record.timeMs ?? 0) <= record.timeMs) this.set(id, record, segment);
   }
 
@@ -304,10 +311,10 @@ export class IdempotencyRecords {
   }
 
   /**
-   * Drops a client's oldest records for as long as they are done or have expired. Forgets the client when it has no
-   * record left.
+   * Drops a client's oldest records for as long as they are done, gone, or expired at `nowMs` if that is given. Forgets
+   * the client when it has no record left.
    */
-  #trim(name: string): void {
+  #trim(name: string, nowMs?: number): void {
     const client = this.#clients.get(name);
     if (client === undefined) return;
     // Requests commit nearly in the order of their numbers. A record that is done, but is queued behind one that is
@@ -315,7 +322,8 @@ export class IdempotencyRecords {
     for (; client.first !== undefined; client.first = client.first.next) {
       const kept = this.#byId.get(client.first.id);
       if (kept === undefined) continue;
-      if (client.first.number > client.done) return;
+      const hasExpired = nowMs !== undefined && !this.#isFresh(kept.record, nowMs);
+      if (client.first.number > client.done && !hasExpired) return;
       this.#delete(kept);
     }
     this.#clients.delete(name);

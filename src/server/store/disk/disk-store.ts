@@ -77,7 +77,7 @@ interface DiskStoreOptions extends NodeIdOptions {
   /** The path of the data directory, for the log. Simulated files have none. */
   readonly path?: string;
   readonly limits: StoreLimits;
-  /** The size that the write-ahead log must reach before a snapshot replaces its old segments. */
+  /** The size that the write-ahead log must reach before its size triggers a truncation (see truncation.ts). */
   readonly minLogBytes?: number;
   readonly clock: Clock;
   readonly pauses: Pauses;

@@ -181,12 +181,16 @@ class Replay implements Replayed {
   segments: OpenSegment[] = [];
   hasTotals = false;
   latestMs = 0;
+  readonly #windowMs: number;
+  /** The time after which the idempotency records have to be sorted, or Infinity if they are in order. */
+  #sortAtMs = Infinity;
   /** The identity and snapshots as they were before the newest segment, so that `undoBegin` can restore them. */
   #before: Pick<Replay, 'identity' | 'snapshots'> = { identity: undefined, snapshots: [] };
 
   constructor(limits: IdempotencyLimits & VisitorLimits) {
     this.idempotencyRecords = new IdempotencyRecords(limits);
     this.visitors = new Visitors(limits);
+    this.#windowMs = limits.windowMs;
   }
 
   /** Starts a segment: the records that follow belong to it. */
@@ -260,12 +264,23 @@ class Replay implements Replayed {
     for (const [id, record] of idempotencyRecords ?? []) this.idempotencyRecords.restore(id, record, segment);
     if (nowMs !== undefined) this.#stepBackTo(nowMs);
     this.latestMs = nowMs ?? Math.max(this.latestMs, recordMs);
-    // Drop expired records as we go, so that replaying a long log does not keep all of them in memory.
+    this.#dropExpired(logRecord);
+  }
+
+  /** Drops what has expired after each record, because a log can have three times as much as the server had in memory. */
+  #dropExpired({ idempotencyRecords, totals, visitors }: LogRecord): void {
+    // Idempotency records are dropped in the order of the log, in which their copies follow newer records. So they are
+    // sorted soon after the last copy. Sorting after each copy would take too long.
+    if (totals === undefined && idempotencyRecords !== undefined) {
+      this.#sortAtMs = this.latestMs + this.#windowMs / 10;
+    } else if (totals !== undefined && this.latestMs > this.#sortAtMs) {
+      this.#sortAtMs = Infinity;
+      this.idempotencyRecords.sort(this.latestMs);
+    }
     this.idempotencyRecords.dropExpired(this.latestMs);
-    // The same goes for visitors, but their tables ignore all later visits from before the time of a `trim`. So the clock
-    // must never step back from here. It can do so after a record in an older format, and when it reaches its limit.
-    if (logRecord.visitors !== undefined && this.latestMs < MAX_START_MS / 2)
-      this.visitors.trim(this.latestMs);
+    // A table that has forgotten an hour ignores all further visits up to that hour, so trimming is only safe if the clock
+    // cannot step back later. That is certain after a record in the current format, if the clock is decades from its limit.
+    if (visitors !== undefined && this.latestMs < MAX_START_MS / 2) this.visitors.trim(this.latestMs);
   }
 
   /** Sets the log's clock and the times of the idempotency records back to `timeMs`, if they are later. */

@@ -206,7 +206,7 @@ export class Snapshotter {
     await log.checkDirectory('replaced');
     await log.append({ snapshot });
     await this.#place(snapshot);
-    if (oldest < newest && (rotates || this.#truncation.isCheap() || log.lacksOlderSegment()))
+    if (oldest < newest && (rotates || this.#truncation.isCheap() || log.hasDoubtfulSegment))
       await this.#truncation.removeBefore(newest, snapshot);
   }
 

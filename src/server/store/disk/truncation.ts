@@ -9,7 +9,7 @@
  * - The log has outgrown the snapshot and the copies. The cost of copying is then proportional to what has been written
  *   since the last truncation.
  * - There is little to copy.
- * - An older segment is missing, so that memory has the only copy of its visitors and idempotency records.
+ * - An older segment may be lost or damaged, so that memory may have the only copy of its visitors and idempotency records.
  *
  * Recovery requires all segments from the `logFrom` of a snapshot on. A new snapshot names the oldest segment there, and
  * only a truncation raises that number, after it has copied what a segment holds. Without that order, a server could
@@ -49,8 +49,8 @@ export class Truncation {
   }
 
   /**
-   * Whether the log, without the copies, is larger than `minLogBytes`, and more than twice the size of the snapshot and
-   * the copies. The copies are left out of the log's size, because a truncation would not remove them.
+   * Whether a truncation would free more than `minLogBytes`, and more than twice what it has to write for the snapshot
+   * and the copies.
    */
   hasOutgrown(snapshotBytes: number): boolean {
     const { log, minLogBytes } = this.#options;
@@ -94,11 +94,7 @@ export class Truncation {
    */
   #bytesToCopy(): number {
     const { idempotencyRecords, visitors, nowMs } = this.#options;
-    // The tables only drop what has expired when a request uses them, which may never happen again.
-    const timeMs = nowMs();
-    visitors.trim(timeMs);
-    idempotencyRecords.dropExpired(timeMs);
-    return ENTRY_CHARS * visitors.size + idempotencyRecords.bytes + ENCODING_BYTES * idempotencyRecords.size;
+    return ENTRY_CHARS * visitors.size + idempotencyRecords.bytesAt(nowMs(), ENCODING_BYTES);
   }
 
   async #copyVisitors(): Promise<void> {

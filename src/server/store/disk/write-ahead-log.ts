@@ -206,6 +206,8 @@ export class WriteAheadLog {
   #failure: Error | undefined = new Error('the log is not open');
   /** Set when the directory is found missing or replaced. Unlike `#failure`, this leaves `#file` open and intact. */
   #directoryError: DirectoryError | undefined;
+  /** The number of the newest segment when the directory was last found again. A repair only verifies that segment. */
+  #putBackBefore = 0;
   #fullAtBytes: number;
 
   /**
@@ -246,9 +248,15 @@ export class WriteAheadLog {
     return this.newest - this.#log.older.length;
   }
 
-  /** Whether the file of a segment other than the newest is gone, or has another length than this log has given it. */
-  lacksOlderSegment(): boolean {
-    return this.#log.older.some(({ head, bytes }) => this.#files.sizeOf(segmentName(head.number)) !== bytes);
+  /**
+   * Whether a segment other than the newest may be lost or damaged: its file does not have the length that was written,
+   * or has been put back after the directory was missing or replaced.
+   */
+  get hasDoubtfulSegment(): boolean {
+    return (
+      this.oldest < this.#putBackBefore ||
+      this.#log.older.some(({ head, bytes }) => this.#directory.lengthOf(head.number) !== bytes)
+    );
   }
 
   /**
@@ -298,6 +306,7 @@ export class WriteAheadLog {
     await orClose(written.file, files.syncDirectory());
     this.#file = written.file;
     this.#failure = undefined;
+    if (this.#directoryError !== undefined) this.#putBackBefore = this.newest;
     this.#directoryError = undefined;
   }
 
@@ -364,9 +373,11 @@ export class WriteAheadLog {
   removeBefore(number: number): Promise<void> {
     return this.#inTurn(async () => {
       while (this.oldest < Math.min(number, this.newest)) {
-        // The segment is already gone if the directory has been emptied.
         const name = segmentName(this.oldest);
-        if ((await this.#files.list()).includes(name)) await this.#files.remove(name);
+        await this.#files.remove(name).catch(async (error: unknown) => {
+          // The segment is already gone if the directory has been emptied, and a deletion can take effect although it fails.
+          if ((await this.#files.list()).includes(name)) throw error;
+        });
         this.#directory.release(this.oldest);
         this.#log = { ...this.#log, older: this.#log.older.slice(1) };
         await this.#files.syncDirectory();

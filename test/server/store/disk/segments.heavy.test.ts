@@ -302,7 +302,8 @@ describe('a truncation of several segments', () => {
         before(files, operation);
       };
       release();
-      await sim.run(sim.add('other'));
+      // A new key makes the store drop the expired record.
+      await sim.run(sim.add('other', 1, 'new'));
       await finish(sim);
       return sim;
     }

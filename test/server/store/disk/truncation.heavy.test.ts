@@ -1,9 +1,10 @@
 /** Tests when the log is truncated, what that writes, and that no segment is optional while it has the only copy of an id. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { HOUR_MS } from '../../../../src/common/runtime/clock.ts';
+import { HOUR_MS, pause } from '../../../../src/common/runtime/clock.ts';
+import { IdempotencyRecords } from '../../../../src/server/store/idempotency.ts';
 import { VisitTable } from '../../../../src/server/store/visit-table.ts';
 import { look } from '../../../support/store/data-directory.ts';
-import { MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
+import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 import { orRefusal, SimDiskStore, type SimDiskStoreOptions } from '../../../support/store/sim-disk-store.ts';
 
 const DAY_MS = 24 * HOUR_MS;
@@ -228,6 +229,10 @@ describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (ki
       'its oldest segment is shortened',
       (files, [oldest = '']) => files.put(oldest, files.bytes(oldest).subarray(0, -1)),
     ],
+    [
+      'something is appended to its oldest segment',
+      (files, [oldest = '']) => files.put(oldest, Buffer.concat([files.bytes(oldest), Buffer.from('text')])),
+    ],
   ])('if %s while it runs,', (_, damage) => {
     test('saves them all at its next snapshot, and does not copy them at later snapshots', async () => {
       const sim = await large();
@@ -242,6 +247,65 @@ describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (ki
       damage(sim.files, segmentsOf(sim.files));
       expect(await recounted(await stopped(sim))).toBe(0);
     });
+  });
+
+  test('does not rely on older segments that were put back after its log had been lost', async () => {
+    const sim = await large();
+    const segments = segmentsOf(sim.files);
+    const copy = sim.files.copy();
+    for (const name of segments) sim.files.delete(name);
+    await trickle(sim, 5);
+    expect(sim.store.failure).toBeDefined();
+    copy.flip(segments[0] ?? '', 80_000);
+    for (const name of segments) sim.files.put(name, copy.bytes(name));
+    await trickle(sim, 10);
+    expect(await recounted(killed(sim))).toBe(0);
+  });
+
+  test('replaces a segment whose length cannot be read, without a warning', async () => {
+    const sim = await large();
+    const [oldest = ''] = segmentsOf(sim.files);
+    const sizeOfFile = sim.files.sizeOf.bind(sim.files);
+    sim.files.sizeOf = (name) => {
+      if (name === oldest) throw new DiskError('EIO');
+      return sizeOfFile(name);
+    };
+    await trickle(sim, 4);
+    expect(segmentsOf(sim.files)).not.toContain(oldest);
+    expect(sim.warnings).toEqual([]);
+  });
+
+  test('starts after a kill at any step of a truncation in which a deletion takes effect but reports an error', async () => {
+    const sim = await large();
+    const kills: MemoryFiles[] = [];
+    const remove = sim.files.remove.bind(sim.files);
+    sim.files.remove = async (name) => {
+      await remove(name);
+      if (name === 'counters-000001.log') throw new DiskError('EIO');
+    };
+    await outgrow(sim, () => {
+      if (!sim.files.names().includes('counters-000001.log')) kills.push(sim.files.clone());
+    });
+    await sim.pass(10_000);
+    for (const files of kills) expect(await look(files)).not.toBeInstanceOf(Error);
+    expect(await recounted(killed(sim))).toBe(0);
+  });
+
+  test('loses none of them if it is killed again and again while it runs and truncates its log', async () => {
+    const sim = await large();
+    sim.files.hold('create counters.json.tmp');
+    while (sim.store.statistics.logBytes < 5 * DATA_BYTES) await sim.run(sim.add('x'.repeat(250)));
+    let files = killed(sim);
+    const [oldest = ''] = segmentsOf(files);
+    for (let steps = 5; files.names().includes(oldest); steps *= 2) {
+      expect(steps).toBeLessThan(1000);
+      const next = await SimDiskStore.begin(files, options);
+      let left = steps;
+      files.before = () => (left-- > 0 ? Promise.resolve() : new Promise(() => {}));
+      await next.pass(1000);
+      files = killed(next);
+      expect(await recounted(files.clone())).toBe(0);
+    }
   });
 
   test('saves them all at a stop if all of its files have been deleted', async () => {
@@ -261,6 +325,76 @@ test('a store with little to copy deletes its older segments at the next snapsho
   expect(segmentsOf(sim.files)).toHaveLength(2);
   await sim.pass(HOUR_MS);
   expect(segmentsOf(sim.files)).toHaveLength(1);
+});
+
+test('a store with a single segment copies nothing at its snapshots', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles());
+  await sim.run(VISITORS.send(sim, range(0, 1000)));
+  expect(await trickle(sim, 10)).toBeLessThan(10 * 1000);
+});
+
+test('a plain increment does not wait until expired idempotency records have been dropped', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles(), options);
+  await sim.run(KEYS.send(sim, range(0, 1000)));
+  await sim.pass(DAY_MS);
+  await trickle(sim, 1);
+  expect(sim.store.statistics.idempotencyRecords).toBe(1000);
+});
+
+describe('after a kill of a store whose idempotency records were copied while others arrived,', () => {
+  const settings = { minLogBytes, limits: { ...limits, windowMs: 20_000 } };
+
+  /** Sends 200 keys a second to a store whose syncs take time. Calls `check` every five seconds, through two truncations. */
+  async function underLoad(check: (sim: SimDiskStore, round: number) => Promise<void>): Promise<void> {
+    const sim = await SimDiskStore.begin(new MemoryFiles(), settings);
+    sim.files.before = async (operation) => {
+      if (operation.startsWith('sync')) await pause(sim.clock, 2);
+    };
+    const load = async (): Promise<void> => {
+      for (let from = 0; ; from += 4)
+        await Promise.all([KEYS.send(sim, range(from, 4)), pause(sim.clock, 20)]);
+    };
+    void load();
+    for (let round = 0; round < 20; round++) {
+      await sim.pass(5000);
+      await check(sim, round);
+    }
+    expect(sim.files.names()).not.toContain('counters-000001.log');
+  }
+
+  test('a start holds hardly more records than the server had', async () => {
+    let most = 0;
+    const restore = Reflect.get(IdempotencyRecords.prototype, 'restore');
+    const spy = vi.spyOn(IdempotencyRecords.prototype, 'restore');
+    spy.mockImplementation(function (this: IdempotencyRecords, ...args) {
+      restore.apply(this, args);
+      most = Math.max(most, this.size);
+    });
+    onTestFinished(() => spy.mockRestore());
+    await underLoad(async (sim) => (await SimDiskStore.begin(sim.files.clone(), settings)).end());
+    expect(most).toSatisfy((records) => records >= 4000 && records < 1.2 * 4000);
+  });
+
+  test('a retry does not count again if its client has the name of one whose records have just expired', async () => {
+    const send = (sim: SimDiskStore, id: string): Promise<unknown> => sim.run(sim.add('reused', 1, id));
+    await underLoad(async (sim, round) => {
+      const client = `client-${round % 5}`;
+      const value = await send(sim, `${client};n=1;done=0`);
+      const next = await SimDiskStore.begin(sim.files.clone(), settings);
+      expect([await send(next, `${client};n=1;done=0`), next.value('reused')]).toEqual([value, value]);
+      next.end();
+      await send(sim, `${client};n=2;done=1`);
+    });
+  });
+});
+
+test('a retry does not count again after a kill if its client has the name of one that expired in the same commit', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles(), { limits });
+  for (const id of ['job;n=1;done=0', 'job;n=2;done=1']) await sim.run(sim.add('earlier', 1, id));
+  await sim.pass(DAY_MS);
+  await sim.run(Promise.all([sim.add('other', 1, 'key'), sim.add('jobs', 1, 'job;n=1;done=0')]));
+  const next = await SimDiskStore.begin(killed(sim), { limits });
+  expect([next.value('jobs'), await next.run(next.add('jobs', 1, 'job;n=1;done=0'))]).toEqual([1, 1]);
 });
 
 test.each([50, 100, 120, 200, 1000])(
