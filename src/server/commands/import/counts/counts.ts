@@ -122,6 +122,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     kind,
     warnings,
     overcountWarnings: ofSharedKeys,
+    ofRunningTotals,
   } = sharedKeys.check({
     isOneCounter: byKey.size === 1,
     isKeyChosen: options.keyColumn !== undefined,
@@ -139,6 +140,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     if (overcountWarnings.length === 0 && kind !== 'history')
       overcountWarnings.push(...subtotals.warningsOnSums(byKey));
     overcountWarnings.push(
+      ...ofRunningTotals,
       ...totalRows.check(table, options.force ?? false, kind === undefined ? undefined : byKey),
     );
   } else if (table.names.length > 1) {

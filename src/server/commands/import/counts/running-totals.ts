@@ -21,7 +21,10 @@ const MIN_STEPS = 5;
 const STEPS_PER_FALL = 11;
 
 /** Matches dates whose largest unit comes first, such as `2026-01-31`, `2026/1/31`, `2026-W5` or a Unix time. */
-const SORTABLE = /^\d{4}(?:$|\W?W?\d)/;
+const YEAR_FIRST = /^\d{4}(?:$|\W?W?\d)/;
+
+/** Matches dates such as `31.1.2026` or `1/31/26`, and captures their three numbers. */
+const YEAR_LAST = /^(\d\d?)[-/.](\d\d?)[-/.](\d+)/;
 
 interface DatedCount {
   /** The dates in the row, as one text. */
@@ -36,33 +39,24 @@ interface Steps {
   stays: number;
 }
 
-/** Is given the dated rows in the order of the file. */
+/** Collects the dated rows, which must be added in the order of the file. */
 export class RunningTotals {
   readonly #series = new Map<string, DatedCount[]>();
-  #areDatesSortable = true;
-  #hasLargestCountsFirst = true;
-  #lastCount = Infinity;
+  readonly #periods = new Set<string>();
 
   /** `series` is the same text for all rows of a series. */
   add(series: string, period: string, count: number): void {
     const rows = this.#series.get(series);
     if (rows === undefined) this.#series.set(series, [{ period, count }]);
     else rows.push({ period, count });
-    this.#areDatesSortable &&= SORTABLE.test(period);
-    this.#hasLargestCountsFirst &&= count <= this.#lastCount;
-    this.#lastCount = count;
+    this.#periods.add(period);
   }
 
   /** Returns a warning that a count may be too large if the rows look like running totals. */
   warnings(): string[] {
     const { rises, falls, stays } = this.#steps();
     const steps = rises + falls + stays;
-    // Dates such as `1/2/26` are ambiguous, so they keep the order of the file, which may be newest first. But in a
-    // report that ranks the rows of several series by their counts, every series falls, whatever its dates are.
-    const isRanking = this.#hasLargestCountsFirst && this.#series.size > 1;
-    const mayBeNewestFirst = !this.#areDatesSortable && !isRanking;
-    const fewestFalls = mayBeNewestFirst ? Math.min(rises, falls) : falls;
-    if (steps < MIN_STEPS || fewestFalls * STEPS_PER_FALL > steps) return [];
+    if (steps < MIN_STEPS || falls * STEPS_PER_FALL > steps) return [];
     return [
       'the counts hardly ever fall from one date to the next, so they look like running totals, which must not be summed. If they are, keep only the latest rows. If each row counts its own period, add --force',
     ];
@@ -70,11 +64,10 @@ export class RunningTotals {
 
   #steps(): Steps {
     const steps: Steps = { rises: 0, falls: 0, stays: 0 };
-    // The numbers in a date are compared by their values, so that `2026/1/9` comes before `2026/1/10`.
-    const { compare } = new Intl.Collator('en', { numeric: true });
+    const byDate = orderOf([...this.#periods]);
     for (const rows of this.#series.values()) {
       if (rows.length < MIN_DATES) continue;
-      if (this.#areDatesSortable) rows.sort((a, b) => compare(a.period, b.period));
+      rows.sort((a, b) => byDate(a.period, b.period));
       const counts = sumsByPeriod(rows);
       if (counts.length < MIN_DATES) continue;
       for (const [index, count] of counts.entries()) {
@@ -87,6 +80,31 @@ export class RunningTotals {
     }
     return steps;
   }
+}
+
+/** Returns a function that compares two of these periods by time. If any cannot be read, it keeps the order of the file. */
+function orderOf(periods: readonly string[]): (a: string, b: string) => number {
+  // If no number is above 12, the dates are nearly always of one month or of one day of the month, and either reading
+  // gives the same order.
+  const isDayFirst = periods.some((period) => Number(YEAR_LAST.exec(period)?.[1]) > 12);
+  const sortable = new Map<string, string>();
+  for (const period of periods) {
+    const text = sortableForm(period, isDayFirst);
+    if (text === undefined) return () => 0;
+    sortable.set(period, text);
+  }
+  // The numbers in a date are compared by their values, so that `2026/1/9` comes before `2026/1/10`.
+  const { compare } = new Intl.Collator('en', { numeric: true });
+  return (a, b) => compare(sortable.get(a) ?? a, sortable.get(b) ?? b);
+}
+
+/** Rewrites a period so that its largest unit comes first. Returns undefined for other forms, such as `Q1 2026`. */
+function sortableForm(period: string, isDayFirst: boolean): string | undefined {
+  if (YEAR_FIRST.test(period)) return period;
+  if (YEAR_LAST.test(period)) return period.replace(YEAR_LAST, isDayFirst ? '$3-$2-$1' : '$3-$1-$2');
+  // `Date.parse` makes up dates for many texts, so it only gets those with a word, which is the name of a month.
+  const timeMs = /[a-z]{3}/i.test(period) ? Date.parse(period) : NaN;
+  return Number.isNaN(timeMs) ? undefined : String(timeMs);
 }
 
 /** Returns one count for each period, in the order of `rows`. A series can have several rows per period, such as versions. */

@@ -41,9 +41,11 @@ interface Findings {
   readonly warnings: readonly string[];
   /** The warnings that some rows repeat the counts of other rows. */
   readonly overcountWarnings: readonly string[];
+  /** The warning about running totals, which is kept apart because it does not rule out subtotals. */
+  readonly ofRunningTotals: readonly string[];
 }
 
-const NOTHING: Findings = { kind: undefined, warnings: [], overcountWarnings: [] };
+const NOTHING: Findings = { kind: undefined, warnings: [], overcountWarnings: [], ofRunningTotals: [] };
 
 export class SharedKeys {
   readonly #table: Table;
@@ -83,8 +85,8 @@ export class SharedKeys {
     }
     if (suspect === undefined) {
       const overlap = `line ${copyLine} has the same key and date as an earlier row, and both are summed. If the file joins exports that overlap, remove the repeated rows`;
-      const ofOverlap = copyLine === undefined ? [] : [overlap];
-      return { kind: 'history', warnings: [], overcountWarnings: [...ofRunningTotals, ...ofOverlap] };
+      const overcountWarnings = copyLine === undefined ? [] : [overlap];
+      return { kind: 'history', warnings: [], overcountWarnings, ofRunningTotals };
     }
     const labels = columns.slice(0, MAX_NAMED_COLUMNS).map(({ name, index }) => labelOf(name, index));
     const differing = `${labels.length === 1 ? 'column' : 'columns'} ${labels.join(', ')}`;
@@ -92,8 +94,8 @@ export class SharedKeys {
       `warning: rows with the same key, such as ${shown(suspect)}, are summed although they differ in ${differing}. If they count different things, choose other keys with --key-column`,
     ];
     const remedy = 'If such rows are subtotals, remove them, or the keys count twice';
-    const ofSubtotal = subtotal === undefined ? [] : [`${subtotal}. ${remedy}`];
-    return { kind: 'breakdown', warnings, overcountWarnings: [...ofRunningTotals, ...ofSubtotal] };
+    const overcountWarnings = subtotal === undefined ? [] : [`${subtotal}. ${remedy}`];
+    return { kind: 'breakdown', warnings, overcountWarnings, ofRunningTotals };
   }
 
   /**

@@ -52,6 +52,11 @@ describe('import suspects running totals', () => {
     ['20260107', (day) => iso(day).replaceAll('-', '')],
     ['2026-W7', (day) => `2026-W${day}`],
     ['2026-01-07T03:00:00Z', (day) => `${iso(day)}T03:00:00Z`],
+    ['7.1.2026', german],
+    ['1/7/26', (day) => `1/${day}/26`],
+    ['31.12.2025', (day) => (day < 10 ? `${day + 22}.12.2025` : german(day - 9))],
+    ['2/28/2026', (day) => (day < 10 ? `2/${day + 19}/2026` : `3/${day - 9}/2026`)],
+    ['Jan 7, 2026', (day) => `"Jan ${day}, 2026"`],
     ['1767744000', (day) => String(1_767_139_200 + day * 86_400)],
   ])('in rows of any order if the dates are written like %s', (_, dateOf) => {
     const rows = rowsOf('tea', TOTALS, dateOf);
@@ -59,15 +64,26 @@ describe('import suspects running totals', () => {
     expect(isSuspected(csvOf(shuffled))).toBe(true);
   });
 
-  test.each<[string, DateFormat]>([
-    ['7.1.2026', german],
-    ['1/7/26', (day) => `1/${day}/26`],
-    ['Jan 7, 2026', (day) => `"Jan ${day}, 2026"`],
-  ])('in rows that are oldest first or newest first if the dates are written like %s', (_, dateOf) => {
-    const oneKey = rowsOf('tea', TOTALS, dateOf);
-    const twoKeys = [...oneKey, ...rowsOf('fog', TOTALS, dateOf)];
-    const files = [oneKey, oneKey.toReversed(), twoKeys, twoKeys.toReversed()];
-    expect(files.map((rows) => isSuspected(csvOf(rows)))).toEqual([true, true, true, true]);
+  test('in rows that are oldest first if their dates cannot be sorted', () => {
+    const rows = rowsOf('tea', TOTALS, (day) => `Q${(day % 4) + 1} ${2020 + Math.floor(day / 4)}`);
+    expect(isSuspected(csvOf(rows))).toBe(true);
+  });
+
+  test('without hiding the warning about a row that is the sum of the others', () => {
+    const rows = ['tea', 'fog', 'ink', 'pot'].flatMap((key, index) => {
+      const counts = TOTALS.map((total) => (index + 3) * total);
+      const sum = 2 * counts.reduce((a, b) => a + b);
+      return [
+        ...rowsOf(`${key},DE`, counts),
+        ...rowsOf(`${key},FR`, counts),
+        `${iso(13)},${key},World,${sum}`,
+      ];
+    });
+    const { overcountWarnings } = countsOf(csvOf(rows, 'date,path,country,views'), { keyColumn: 'path' });
+    expect(overcountWarnings).toEqual([
+      expect.stringContaining('equals the sum of its other rows'),
+      expect.stringContaining('running totals'),
+    ]);
   });
 
   test('if a key has several series, such as one for each release with the date of that release', () => {
@@ -131,6 +147,16 @@ describe('import does not suspect running totals', () => {
   ])('in a report of daily counts that has its largest counts first, with dates like %s', (_, dateOf) => {
     const rows = [...rowsOf('tea', DAILY, dateOf), ...rowsOf('fog', DAILY.toReversed(), dateOf)];
     expect(isSuspected(csvOf(largestFirst(rows)))).toBe(false);
+  });
+
+  test.each<[string, DateFormat]>([
+    ['7.1.2026', german],
+    ['1/7/2026', (day) => `1/${day}/2026`],
+    ['7 Jan 2026', (day) => `${day} Jan 2026`],
+  ])('if daily counts with dates like %s only fall, or are ranked within their key', (_, dateOf) => {
+    const ranked = largestFirst(rowsOf('tea', DAILY, dateOf));
+    const files = [rowsOf('tea', TOTALS.toReversed(), dateOf), ranked, ranked.toReversed()];
+    expect(files.map((rows) => isSuspected(csvOf(rows)))).toEqual([false, false, false]);
   });
 
   test('with --count-rows, because that reads no counts', () => {
