@@ -4,7 +4,8 @@
 #
 #   docker compose --project-name g-counter-etcd --file deploy/compose.etcd.yaml up --build --detach
 #
-# That command does not apply a changed token: for that, see docs/etcd.md#change-or-upgrade-under-compose.
+# That command does not apply a changed token: for that, see docs/etcd.md#change-or-upgrade-under-compose. For
+# backups, see docs/etcd.md#back-up-and-restore-under-compose.
 
 x-any: &any
   restart: unless-stopped

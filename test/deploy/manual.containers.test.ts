@@ -1,5 +1,5 @@
 /** Reads the procedures for Docker and Compose from the manual, and runs them, also with an operator's mistakes. */
-import { readdirSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { CHECK, Operator, commandsUnder, installedEnv } from '../support/docs/operator.ts';
@@ -22,7 +22,12 @@ const [BACK_UP] = commandsUnder('backups.md', 'Take a backup');
 const [SERVE_BACKUP, SERVE_IN_DOCKER = 'false'] = commandsUnder('backups.md', 'Check a backup');
 const [MERGE_BACKUP] = commandsUnder('backups.md', 'Merge a backup into a cluster');
 const [RESTORE_INTO, IN_DOCKER, IN_COMPOSE] = commandsUnder('backups.md', 'Restore under Docker or Compose');
-const [EXPORT, MERGE = 'false'] = commandsUnder('etcd.md', 'Back up and restore under Compose');
+const [ETCD_FUNCTIONS, ...ETCD_STEPS] = commandsUnder('etcd.md', 'Back up and restore under Compose');
+const [SNAPSHOT = 'false', EXPORT = 'false', RESTORE_SNAPSHOT = 'false', MERGE = 'false', CONVERT = 'false'] =
+  [...ETCD_STEPS, ...commandsUnder('etcd.md', 'If your backup is an export')].map(
+    (commands) => `${ETCD_FUNCTIONS}\n${commands}`,
+  );
+const ETCD_UP = commandsUnder('etcd.md', 'In containers').at(-1) ?? 'false';
 const PACK = commandsUnder('backups.md', 'On the old machine').at(-1) ?? 'false';
 const UNPACK = commandsUnder('backups.md', 'On the new machine').at(-1) ?? 'false';
 
@@ -52,8 +57,8 @@ const ON_ETCD = {
   addresses: 1,
   install: commandsUnder('etcd.md', 'In containers'),
   apply: commandsUnder('etcd.md', 'Change or upgrade under Compose')[0],
-  backUp: EXPORT,
-  restore: MERGE,
+  backUp: SNAPSHOT,
+  restore: `${RESTORE_SNAPSHOT} && ${ETCD_UP}`,
 };
 
 const removals: (() => void)[] = [];
@@ -82,12 +87,12 @@ async function start(deployment: typeof DOCKER) {
   /** Resolves with the name of a backup. The default is the last server, so that a restore cannot assume the first. */
   const backUp = async (url = urls.at(-1) ?? '') => {
     await operator.follow(deployment.backUp, { url, token: token() });
-    return readdirSync(operator.directory).find((name) => name.startsWith('counters-')) ?? '';
+    return readdirSync(operator.directory).find((name) => /^(?:counters|etcd)-\d/.test(name)) ?? '';
   };
   /** Expects that a restore fails with a truncated copy of the backup, with a mistyped name, and without a name. */
   const makeMistakes = async (file: string) => {
-    operator.write('damaged', operator.read(file).slice(0, -10));
-    const errors = { damaged: /truncated|SyntaxError/, mistyped: /mistyped:/, '': /backup:/ };
+    await operator.follow(`head -c ${statSync(join(operator.directory, file)).size - 10} ${file} > damaged`);
+    const errors = { damaged: /truncated|snapshot missing hash/, mistyped: /mistyped:/, '': /backup:/ };
     for (const [backup, error] of Object.entries(errors)) {
       const { status, stderr } = await operator.attempt(deployment.restore, { backup });
       expect(status).not.toBe(0);
@@ -154,9 +159,7 @@ for (const deployment of [DOCKER, COMPOSE, ON_ETCD]) {
         await operator.follow(deployment.install[0]);
         await makeMistakes(backup);
         expect(await operator.list('container')).toEqual([]);
-        const restore = () => operator.follow(deployment.restore, { backup });
-        // The older Compose does not wait for the server on etcd, so the merge script can ask to be run again.
-        await (deployment === ON_ETCD && !hasComposePlugin() ? eventually(restore) : restore());
+        await operator.follow(deployment.restore, { backup });
         await allHave(100);
         await add(7);
         await operator.attempt(deployment.restore, { backup });
@@ -165,6 +168,106 @@ for (const deployment of [DOCKER, COMPOSE, ON_ETCD]) {
     },
   );
 }
+
+describe.skipIf(ON_ETCD.missing !== undefined)(
+  `with the manual's commands for existing data in ${titleOf(ON_ETCD)}`,
+  () => {
+    /** The older Compose does not wait for the server, so the merge script can ask to be run again. */
+    const followMerge = (operator: Operator, commands: string, variables = {}) =>
+      hasComposePlugin()
+        ? operator.follow(commands, variables)
+        : eventually(() => operator.follow(commands, variables));
+
+    /** Increments `likes` once for each id, and resolves with the last value. */
+    async function runJobs({ operator, urls, token }: Awaited<ReturnType<typeof start>>, ...ids: string[]) {
+      let value: unknown;
+      for (const id of ids) {
+        const command = `gcurl -fsS -X POST "$url/counter/incr/likes?once=${id}"`;
+        const output = await eventually(() =>
+          operator.follow(command, { url: urls[0] ?? '', token: token() }),
+        );
+        value = JSON.parse(output).new_value;
+      }
+      return value;
+    }
+
+    test('a restore keeps the visitors and the old data, and a mistake changes nothing', async () => {
+      const started = await start(ON_ETCD);
+      const { operator, allHave, backUp, makeMistakes } = started;
+      await runJobs(started, 'a', 'b');
+      const backup = await backUp();
+      await runJobs(started, 'c');
+      await makeMistakes(backup);
+      await allHave(103);
+      await operator.follow(ON_ETCD.restore, { backup });
+      await allHave(102);
+      expect(await runJobs(started, 'a', 'b', 'c')).toBe(103);
+      await runJobs(started, 'd');
+      await operator.follow(`${ETCD_FUNCTIONS}\non_etcd down && ${ETCD_UP}`);
+      await allHave(104);
+
+      await operator.follow(`${ETCD_FUNCTIONS}
+        on_etcd stop && for name in etcd-1 etcd-2 etcd-3; do
+          in_volume $name 'rm -r member; mv "$1/old" member' restore-${backup} < /dev/null || exit
+        done && ${ETCD_UP}`);
+      await allHave(103);
+    });
+
+    test('a merge after a restore brings back the later counts, and a damaged export does not start the proxy', async () => {
+      const started = await start(ON_ETCD);
+      const { operator, add, allHave, backUp } = started;
+      await runJobs(started, 'a');
+      const backup = await backUp();
+      await add(50);
+      await operator.follow(EXPORT);
+      await operator.follow(RESTORE_SNAPSHOT, { backup });
+      const whole = operator.read('counters-later.json');
+      operator.write('counters-later.json', whole.slice(0, -10));
+      expect((await operator.attempt(MERGE)).stderr).toContain('SyntaxError');
+      expect(await operator.list('container')).toEqual([]);
+      operator.write('counters-later.json', whole);
+      await followMerge(operator, MERGE);
+      expect(await runJobs(started, 'a')).toBe(151);
+      await add(7);
+      await operator.follow(MERGE);
+      await allHave(158);
+    });
+
+    test('an export can be turned into a snapshot, or merged into a new store that keeps its own counts', async () => {
+      const { operator, add, allHave } = await start(ON_ETCD);
+      await operator.follow(EXPORT);
+      await operator.loseMachine();
+      await operator.follow(ETCD_UP);
+      await add(7);
+      await operator.follow(MERGE);
+      await allHave(107);
+      const output = await followMerge(operator, CONVERT, { backup: 'counters-later.json' });
+      expect(await operator.list('volume')).toHaveLength(3);
+      await operator.follow(ON_ETCD.restore, { backup: /^backup=(.+)/m.exec(output)?.[1] ?? '' });
+      await allHave(100);
+    });
+
+    test('after an interrupted or failed restore, etcd does not start without data, and a repeat is exact', async () => {
+      const { operator, add, allHave, backUp } = await start(ON_ETCD);
+      const backup = await backUp();
+      const expectThatNoMemberStarts = async () => {
+        for (const name of ['etcd-1', 'etcd-2', 'etcd-3']) {
+          const { status, stderr } = await operator.attempt(`${ETCD_FUNCTIONS}\non_etcd run --rm -T ${name}`);
+          expect([status, stderr]).toEqual([1, expect.stringContaining('/etcd-data/member')]);
+        }
+      };
+      await add(50);
+      await operator.attempt(RESTORE_SNAPSHOT.replace('rm member', 'exit 1; $&'), { backup });
+      await expectThatNoMemberStarts();
+      await operator.follow(`cp ${backup} renamed\n${ON_ETCD.restore}`, { backup: 'renamed' });
+      await allHave(100);
+
+      await operator.loseMachine();
+      await operator.attempt(`head -c 4096 ${backup} > damaged\n${RESTORE_SNAPSHOT}`, { backup: 'damaged' });
+      await expectThatNoMemberStarts();
+    });
+  },
+);
 
 describe.skipIf(DOCKER.missing !== undefined)(
   `with the manual's commands for existing data in ${titleOf(DOCKER)}`,
@@ -333,6 +436,39 @@ describe.skipIf(DOCKER.missing !== undefined)(
       expect((await operator.attempt(GO_BACK)).status).not.toBe(0);
       await allHave(107);
       expect(await operator.list('container', '--all')).toEqual(old);
+    });
+
+    // The next two tests use one version throughout, so they show that the commands keep the counts.
+    test('going back under Docker through a backup keeps the later counts, and a second export is refused', async () => {
+      const { operator, urls, token, add, allHave, backUp } = await start(DOCKER);
+      const [save, restore = 'false', merge = 'false'] = commandsUnder(
+        'upgrading.md',
+        'Go back under Docker',
+      );
+      const variables = { backup: await backUp(), url: urls[0] ?? '', token: token() };
+      await add(50);
+      for (const commands of [save, DOCKER.apply, `${RESTORE_INTO}\n${restore}`])
+        await operator.follow(commands, variables);
+      await allHave(100);
+      expect((await operator.attempt(save, variables)).status).not.toBe(0);
+      await operator.follow(merge, variables);
+      await allHave(150);
+    });
+
+    test('going back under Compose through a backup keeps the later counts without an export', async () => {
+      const { operator, urls, add, allHave, backUp } = await start(COMPOSE);
+      const [build, empty, restore] = commandsUnder('upgrading.md', 'Go back in a cluster or under Compose');
+      const [cluster] = build.split('\n');
+      const backup = await backUp(urls[0]);
+      await add(50);
+      await allHave(150);
+      await operator.follow(build, { backup });
+      for (const service of ['node-3', 'node-2']) {
+        await operator.follow(`${cluster}\n${empty}`, { service });
+        await allHave(150);
+      }
+      await operator.follow(`${cluster}\n${RESTORE_INTO}\n${restore}`, { backup });
+      await allHave(150);
     });
 
     // These tests only inspect the policy, because they must not restart the developer's Docker.

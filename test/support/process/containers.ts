@@ -100,7 +100,7 @@ export function ensureImage(
 
 /** The programs that the Dockerfile and the manual's procedures run in the image. */
 const BASE_PROGRAMS =
-  'chmod chown cp find grep gzip head ls mkdir mktemp mv node rm rmdir sh sync tar touch tr'.split(' ');
+  'cat chmod chown cp find grep gzip head ls mkdir mktemp mv node rm rmdir sh sync tar touch tr'.split(' ');
 
 /** Creates the base image from this machine's programs, unless it exists. */
 export const ensureBase = (): (() => void) => ensureImage(BASE, BASE_PROGRAMS);
@@ -111,9 +111,16 @@ export const ETCD_IMAGES = {
   HAPROXY_IMAGE: `g-counter-test-haproxy-${process.pid}`,
 };
 
-/** Creates images of etcd and HAProxy from this machine's programs, and returns the functions that remove them. */
+/**
+ * Creates images of etcd and HAProxy from this machine's programs, and returns the functions that remove them. Like the
+ * official image of etcd, ours has no shell, and has `etcdutl` from etcd 3.5 on.
+ */
 export const ensureEtcdImages = (): (() => void)[] => [
-  ensureImage(ETCD_IMAGES.ETCD_IMAGE, ['etcd', 'etcdctl'], ['CMD ["etcd"]']),
+  ensureImage(
+    ETCD_IMAGES.ETCD_IMAGE,
+    ['etcd', 'etcdctl', 'etcdutl'].filter((name) => programBy(name) !== undefined),
+    ['CMD ["etcd"]'],
+  ),
   ensureImage(
     ETCD_IMAGES.HAPROXY_IMAGE,
     ['haproxy'],
