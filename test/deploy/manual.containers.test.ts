@@ -455,20 +455,24 @@ describe.skipIf(DOCKER.missing !== undefined)(
       await allHave(150);
     });
 
-    test('going back under Compose through a backup keeps the later counts without an export', async () => {
-      const { operator, urls, add, allHave, backUp } = await start(COMPOSE);
+    test('going back under Compose through a backup keeps its visitors, and the later counts without an export', async () => {
+      const { operator, urls, token, add, allHave, backUp } = await start(COMPOSE);
       const [build, empty, restore] = commandsUnder('upgrading.md', 'Go back in a cluster or under Compose');
       const [cluster] = build.split('\n');
+      const variables = { url: urls[0] ?? '', token: token() };
+      const like = 'gcurl -fsS -X POST "$url/counter/incr/likes?once=ann"';
+      await operator.follow(like, variables);
       const backup = await backUp(urls[0]);
       await add(50);
-      await allHave(150);
+      await allHave(151);
       await operator.follow(build, { backup });
       for (const service of ['node-3', 'node-2']) {
         await operator.follow(`${cluster}\n${empty}`, { service });
-        await allHave(150);
+        await allHave(151);
       }
       await operator.follow(`${cluster}\n${RESTORE_INTO}\n${restore}`, { backup });
-      await allHave(150);
+      await allHave(151);
+      expect(JSON.parse(await eventually(() => operator.follow(like, variables))).new_value).toBe(151);
     });
 
     // These tests only inspect the policy, because they must not restart the developer's Docker.
