@@ -54,20 +54,22 @@ export class RunningTotals {
 
   /** Returns a warning that a count may be too large if the rows look like running totals. */
   warnings(): string[] {
-    const { rises, falls, stays } = this.#steps();
+    const byDate = orderOf([...this.#periods]);
+    const { rises, falls, stays } = this.#steps(byDate);
     const steps = rises + falls + stays;
-    if (steps < MIN_STEPS || falls * STEPS_PER_FALL > steps) return [];
+    // Dates that cannot be sorted keep the order of the file, which may be newest first.
+    const fewestFalls = byDate === undefined ? Math.min(rises, falls) : falls;
+    if (steps < MIN_STEPS || fewestFalls * STEPS_PER_FALL > steps) return [];
     return [
       'the counts hardly ever fall from one date to the next, so they look like running totals, which must not be summed. If they are, keep only the latest rows. If each row counts its own period, add --force',
     ];
   }
 
-  #steps(): Steps {
+  #steps(byDate: Comparison | undefined): Steps {
     const steps: Steps = { rises: 0, falls: 0, stays: 0 };
-    const byDate = orderOf([...this.#periods]);
     for (const rows of this.#series.values()) {
       if (rows.length < MIN_DATES) continue;
-      rows.sort((a, b) => byDate(a.period, b.period));
+      if (byDate !== undefined) rows.sort((a, b) => byDate(a.period, b.period));
       const counts = sumsByPeriod(rows);
       if (counts.length < MIN_DATES) continue;
       for (const [index, count] of counts.entries()) {
@@ -82,28 +84,33 @@ export class RunningTotals {
   }
 }
 
-/** Returns a function that compares two of these periods by time. If any cannot be read, it keeps the order of the file. */
-function orderOf(periods: readonly string[]): (a: string, b: string) => number {
-  // If no number is above 12, the dates are nearly always of one month or of one day of the month, and either reading
-  // gives the same order.
-  const isDayFirst = periods.some((period) => Number(YEAR_LAST.exec(period)?.[1]) > 12);
+type Comparison = (a: string, b: string) => number;
+
+/** Returns a function that compares two of these periods by time, or undefined if one of them cannot be sorted. */
+function orderOf(periods: readonly string[]): Comparison | undefined {
+  // If no first number is above 12 although it is the day, the dates are nearly always of one month or of one day of the
+  // month, and either reading gives the same order.
+  const dates = periods.flatMap((period) => period.split('\t'));
+  const isDayFirst = dates.some((date) => Number(YEAR_LAST.exec(date)?.[1]) > 12);
   const sortable = new Map<string, string>();
   for (const period of periods) {
-    const text = sortableForm(period, isDayFirst);
-    if (text === undefined) return () => 0;
-    sortable.set(period, text);
+    const [first = '', ...others] = period.split('\t');
+    const start = sortableForm(first, isDayFirst);
+    if (start === undefined) return undefined;
+    // A later column can have a part of the date, such as the month after a year.
+    sortable.set(period, [start, ...others.map((date) => sortableForm(date, isDayFirst) ?? date)].join('\t'));
   }
   // The numbers in a date are compared by their values, so that `2026/1/9` comes before `2026/1/10`.
   const { compare } = new Intl.Collator('en', { numeric: true });
   return (a, b) => compare(sortable.get(a) ?? a, sortable.get(b) ?? b);
 }
 
-/** Rewrites a period so that its largest unit comes first. Returns undefined for other forms, such as `Q1 2026`. */
-function sortableForm(period: string, isDayFirst: boolean): string | undefined {
-  if (YEAR_FIRST.test(period)) return period;
-  if (YEAR_LAST.test(period)) return period.replace(YEAR_LAST, isDayFirst ? '$3-$2-$1' : '$3-$1-$2');
-  // `Date.parse` makes up dates for many texts, so it only gets those with a word, which is the name of a month.
-  const timeMs = /[a-z]{3}/i.test(period) ? Date.parse(period) : NaN;
+/** Rewrites a date so that its largest unit comes first. Returns undefined for other forms, such as `Q1 2026`. */
+function sortableForm(date: string, isDayFirst: boolean): string | undefined {
+  if (YEAR_FIRST.test(date)) return date;
+  if (YEAR_LAST.test(date)) return date.replace(YEAR_LAST, isDayFirst ? '$3-$2-$1' : '$3-$1-$2');
+  // `Date.parse` makes up the missing parts of a date, so it only gets those with the name of a month and a whole year.
+  const timeMs = /[a-z]{3}.*\d{4}/i.test(date) ? Date.parse(date) : NaN;
   return Number.isNaN(timeMs) ? undefined : String(timeMs);
 }
 

@@ -64,9 +64,27 @@ describe('import suspects running totals', () => {
     expect(isSuspected(csvOf(shuffled))).toBe(true);
   });
 
-  test('in rows that are oldest first if their dates cannot be sorted', () => {
-    const rows = rowsOf('tea', TOTALS, (day) => `Q${(day % 4) + 1} ${2020 + Math.floor(day / 4)}`);
-    expect(isSuspected(csvOf(rows))).toBe(true);
+  const MONTHS = ['Oct-25', 'Nov-25', 'Dec-25', 'Jan-26', 'Feb-26', 'Mar-26', 'Apr-26'];
+
+  test.each<[string, DateFormat]>([
+    ['Q1 2026', (day) => `Q${(day % 4) + 1} ${2020 + Math.floor(day / 4)}`],
+    ['Oct-25', (day) => MONTHS[day - 7] ?? ''],
+    ['Dec 31', (day) => (day < 10 ? `Dec ${day + 22}` : `Jan ${day - 9}`)],
+    ['7/2025', (day) => (day < 13 ? `${day}/2025` : '1/2026')],
+  ])('in rows that are oldest first or newest first if the dates are written like %s', (_, dateOf) => {
+    const oneKey = rowsOf('tea', TOTALS, dateOf);
+    const twoKeys = [...oneKey, ...rowsOf('fog', TOTALS, dateOf)];
+    const files = [oneKey, oneKey.toReversed(), twoKeys, twoKeys.toReversed()];
+    expect(files.map((rows) => isSuspected(csvOf(rows)))).toEqual([true, true, true, true]);
+  });
+
+  test('if a date that never changes comes before the date of each row', () => {
+    const rows = rowsOf(
+      'tea',
+      TOTALS,
+      (day) => `1.3.2024,${day < 10 ? `${day + 22}.12.2025` : german(day - 9)}`,
+    );
+    expect(isSuspected(csvOf(rows, 'published,date,path,views'), { countColumn: 'views' })).toBe(true);
   });
 
   test('without hiding the warning about a row that is the sum of the others', () => {
