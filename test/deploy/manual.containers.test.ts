@@ -247,6 +247,15 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       await allHave(100);
     });
 
+    test('an export is not turned into a snapshot in volumes that the real project shares', async () => {
+      const operator = new Operator(await freeBasePort(3));
+      onTestFinished(() => operator.cleanUp());
+      const file = 'deploy/compose.etcd.yaml';
+      operator.write(file, operator.read(file).replace(/^volumes:\n {2}etcd-1:/m, '$& { name: restored }'));
+      const { status, stdout } = await operator.attempt(CONVERT);
+      expect([status, stdout.trim()]).toEqual([1, 'name: restored']);
+    });
+
     test('after an interrupted or failed restore, etcd does not start without data, and a repeat is exact', async () => {
       const { operator, add, allHave, backUp } = await start(ON_ETCD);
       const backup = await backUp();
