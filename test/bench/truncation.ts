@@ -99,6 +99,8 @@ async function keepAtLimit(path: string): Promise<void> {
   }
   await pass(2000);
   clock.end();
+  // Node.js complains if it has to collect the open files of the store.
+  process.once('exit', () => store);
 }
 
 /** Increments a counter, and resolves when the truncation that this has started is over. */
