@@ -102,12 +102,15 @@ export async function cluster(
 export async function probing(what: string, server: ServerProcess, work: Promise<unknown>): Promise<void> {
   const startMs = performance.now();
   const isOver = work.then(() => true);
+  // `server.increment` would also check the responses of the current version, which adds to their time.
+  const connection = await Connection.open(server.port);
   let longestMs = 0;
   do {
     const askedMs = performance.now();
-    await server.increment('probe');
+    await ask(connection, increment('probe'));
     longestMs = Math.max(longestMs, performance.now() - askedMs);
   } while (!(await Promise.race([isOver, pass(20, false)])));
+  connection.close();
   const figures = `${round(performance.now() - startMs)} ms, longest wait ${round(longestMs)} ms`;
   print(what, `${figures}, at most ${round(megabytes(server, 'VmHWM'))} MB`);
 }
