@@ -7,6 +7,7 @@
  * corrects it or takes back a like. The steps of all series are judged together, because among thousands of pages, some
  * only rise by chance.
  */
+import { timeFrom } from '../../../../common/runtime/system.ts';
 
 /**
  * Shorter series are ignored. The pages of a site rise and fall together, so a few good days in a row would otherwise
@@ -109,8 +110,8 @@ function orderOf(periods: readonly string[]): Comparison | undefined {
 function sortableForm(date: string, isDayFirst: boolean): string | undefined {
   if (YEAR_FIRST.test(date)) return date;
   if (YEAR_LAST.test(date)) return date.replace(YEAR_LAST, isDayFirst ? '$3-$2-$1' : '$3-$1-$2');
-  // `Date.parse` makes up the missing parts of a date, so it only gets those with the name of a month and a whole year.
-  const timeMs = /[a-z]{3}.*\d{4}/i.test(date) ? Date.parse(date) : NaN;
+  // `timeFrom` makes up the missing parts of a date, so it only gets those with the name of a month and a whole year.
+  const timeMs = /[a-z]{3}.*\d{4}/i.test(date) ? timeFrom(date) : NaN;
   return Number.isNaN(timeMs) ? undefined : String(timeMs);
 }
 
