@@ -95,11 +95,12 @@ function orderOf(periods: readonly string[]): Comparison | undefined {
   const isDayFirst = dates.some((date) => Number(YEAR_LAST.exec(date)?.[1]) > 12);
   const sortable = new Map<string, string>();
   for (const period of periods) {
-    const [first = '', ...others] = period.split('\t');
-    const start = sortableForm(first, isDayFirst);
-    if (start === undefined) return undefined;
-    // A later column can have a part of the date, such as the month after a year.
-    sortable.set(period, [start, ...others.map((date) => sortableForm(date, isDayFirst) ?? date)].join('\t'));
+    // A later column can have a part of the date as a number, such as the month after a year.
+    const parts = period
+      .split('\t')
+      .map((date, index) => (index > 0 && /^\d+$/.test(date) ? date : sortableForm(date, isDayFirst)));
+    if (parts.includes(undefined)) return undefined;
+    sortable.set(period, parts.join('\t'));
   }
   // The numbers in a date are compared by their values, so that `2026/1/9` comes before `2026/1/10`.
   const { compare } = new Intl.Collator('en', { numeric: true });

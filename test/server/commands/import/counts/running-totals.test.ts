@@ -78,6 +78,15 @@ describe('import suspects running totals', () => {
     expect(files.map((rows) => isSuspected(csvOf(rows)))).toEqual([true, true, true, true]);
   });
 
+  test('if the year and the name of the month have columns of their own', () => {
+    const rows = rowsOf('tea', TOTALS, (day) => MONTHS[day - 7]?.replace(/(\w+)-(\d+)/, '20$2,$1') ?? '');
+    const files = [rows, rows.toReversed()].map((each) => csvOf(each, 'year,month,path,views'));
+    expect(files.map((file) => isSuspected(file, { keyColumn: 'path', countColumn: 'views' }))).toEqual([
+      true,
+      true,
+    ]);
+  });
+
   test('if a date that never changes comes before the date of each row', () => {
     const rows = rowsOf(
       'tea',
