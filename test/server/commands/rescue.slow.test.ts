@@ -177,8 +177,13 @@ test.each([
   },
 );
 
-test('every command in the manual runs merge-export.mjs from the same path as the guide', () => {
+test('every command in the manual runs merge-export.mjs from the installed package, or from the clone if it runs in a container', () => {
   const pages = readdirSync('docs').filter((name) => name.endsWith('.md'));
   const commands = pages.flatMap((name) => textOf(`docs/${name}`).match(/node .*merge-export\.mjs/g) ?? []);
-  expect([...new Set(commands)]).toHaveLength(1);
+  expect(new Set(commands)).toEqual(
+    new Set([
+      'node "$(npm root -g)/g-counter/docs/merge-export.mjs',
+      'node --input-type=module -e "$(cat docs/merge-export.mjs',
+    ]),
+  );
 });
