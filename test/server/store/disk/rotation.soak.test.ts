@@ -43,6 +43,8 @@ test('an old idempotency record that is copied forward during truncation does no
   });
   const increments = Array.from({ length: 1000 }, (_, at) => first.add('views', 1, `id-${at}`));
   await first.run(Promise.all([...increments, first.add('likes', 1, 'again')]));
+  // The log is only truncated if it has outgrown the records.
+  for (let at = 0; at < 1000; at++) await first.run(first.add('x'.repeat(250)));
   await first.pass(59_000);
   // After a restart, the log's clock continues from the latest record. This record makes the others 59 s old.
   await first.run(first.add('views', 1, 'later'));
