@@ -27,6 +27,9 @@ const YEAR_FIRST = /^\d{4}(?:$|\W?W?\d)/;
 /** Matches dates such as `31.1.2026` or `1/31/26`, and captures their three numbers. */
 const YEAR_LAST = /^(\d\d?)[-/.](\d\d?)[-/.](\d+)/;
 
+/** Matches a word such as `Jan` or `PM`, whose place in the alphabet says nothing about its place in time. */
+const WORD = /\p{L}{2}/u;
+
 interface DatedCount {
   /** The dates in the row, as one text. */
   readonly period: string;
@@ -87,24 +90,30 @@ export class RunningTotals {
 
 type Comparison = (a: string, b: string) => number;
 
-/** Returns a function that compares two of these periods by time, or undefined if one of them cannot be sorted. */
+/** Returns a function that compares two of these periods by time, or undefined if two of them cannot be told apart. */
 function orderOf(periods: readonly string[]): Comparison | undefined {
   // If no first number is above 12 although it is the day, the dates are nearly always of one month or of one day of the
   // month, and either reading gives the same order.
   const dates = periods.flatMap((period) => period.split('\t'));
   const isDayFirst = dates.some((date) => Number(YEAR_LAST.exec(date)?.[1]) > 12);
-  const sortable = new Map<string, string>();
-  for (const period of periods) {
-    // A later column can have a part of the date as a number, such as the month after a year.
-    const parts = period
-      .split('\t')
-      .map((date, index) => (index > 0 && /^\d+$/.test(date) ? date : sortableForm(date, isDayFirst)));
-    if (parts.includes(undefined)) return undefined;
-    sortable.set(period, parts.join('\t'));
-  }
+  const sortable = new Map(periods.map((period) => [period, sortableStart(period, isDayFirst)]));
+  if (new Set(sortable.values()).size < periods.length) return undefined;
   // The numbers in a date are compared by their values, so that `2026/1/9` comes before `2026/1/10`.
   const { compare } = new Intl.Collator('en', { numeric: true });
   return (a, b) => compare(sortable.get(a) ?? a, sortable.get(b) ?? b);
+}
+
+/** Returns the dates of a period in a form that sorts, up to the first column that has no such form. */
+function sortableStart(period: string, isDayFirst: boolean): string {
+  const parts: string[] = [];
+  for (const date of period.split('\t')) {
+    // A later column can have a part of the date, such as `12`, `Q1` or `03:00`.
+    const isPart = parts.length > 0 && !WORD.test(date);
+    const part = sortableForm(date, isDayFirst) ?? (isPart ? date : undefined);
+    if (part === undefined) break;
+    parts.push(part);
+  }
+  return parts.join('\t');
 }
 
 /** Rewrites a date so that its largest unit comes first. Returns undefined for other forms, such as `Q1 2026`. */

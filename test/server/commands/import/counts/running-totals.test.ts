@@ -24,6 +24,16 @@ const largestFirst = (rows: readonly string[]): string[] => rows.toSorted((a, b)
 const isSuspected = (file: string, options?: ReadOptions): boolean =>
   countsOf(file, options).overcountWarnings.some((warning) => warning.includes('running totals'));
 
+/** The headers and cells of files that spread a date over several columns. */
+const SPREAD_DATES: [string, DateFormat][] = [
+  ['year,month', (day) => (day < 13 ? `2025,${day}` : '2026,1')],
+  ['year,quarter', (day) => `${2020 + Math.floor(day / 4)},Q${(day % 4) + 1}`],
+  ['year,week', (day) => `2026,W${day}`],
+  ['date,hour', (day) => `2026-01-07,${day}:00`],
+  ['date,month', (day) => `${iso(day)},January`],
+];
+const CHOSEN: ReadOptions = { keyColumn: 'path', countColumn: 'views' };
+
 describe('import suspects running totals', () => {
   test('with a warning that gives both remedies, and still sums the rows', () => {
     const { byKey, overcountWarnings } = countsOf(csvOf(rowsOf('tea', TOTALS)));
@@ -64,6 +74,12 @@ describe('import suspects running totals', () => {
     expect(isSuspected(csvOf(shuffled))).toBe(true);
   });
 
+  test.each(SPREAD_DATES)('in rows of any order if the dates have the columns %s', (columns, dateOf) => {
+    const rows = rowsOf('tea', TOTALS, dateOf);
+    const shuffled = [3, 0, 6, 1, 5, 2, 4].map((index) => rows[index] ?? '');
+    expect(isSuspected(csvOf(shuffled, `${columns},path,views`), CHOSEN)).toBe(true);
+  });
+
   const MONTHS = ['Oct-25', 'Nov-25', 'Dec-25', 'Jan-26', 'Feb-26', 'Mar-26', 'Apr-26'];
 
   test.each<[string, DateFormat]>([
@@ -81,10 +97,13 @@ describe('import suspects running totals', () => {
   test('if the year and the name of the month have columns of their own', () => {
     const rows = rowsOf('tea', TOTALS, (day) => MONTHS[day - 7]?.replace(/(\w+)-(\d+)/, '20$2,$1') ?? '');
     const files = [rows, rows.toReversed()].map((each) => csvOf(each, 'year,month,path,views'));
-    expect(files.map((file) => isSuspected(file, { keyColumn: 'path', countColumn: 'views' }))).toEqual([
-      true,
-      true,
-    ]);
+    expect(files.map((file) => isSuspected(file, CHOSEN))).toEqual([true, true]);
+  });
+
+  test('if hours with AM and PM have a column of their own', () => {
+    const hours = ['9:00 AM', '10:00 AM', '11:00 AM', '12:00 PM', '1:00 PM', '2:00 PM', '3:00 PM'];
+    const rows = rowsOf('tea', TOTALS, (day) => `2026-01-07,${hours[day - 7]}`);
+    expect(isSuspected(csvOf(rows, 'date,hour,path,views'), CHOSEN)).toBe(true);
   });
 
   test('if a date that never changes comes before the date of each row', () => {
@@ -185,6 +204,14 @@ describe('import does not suspect running totals', () => {
     const files = [rowsOf('tea', TOTALS.toReversed(), dateOf), ranked, ranked.toReversed()];
     expect(files.map((rows) => isSuspected(csvOf(rows)))).toEqual([false, false, false]);
   });
+
+  test.each(SPREAD_DATES)(
+    'if the largest counts come first, and the dates have the columns %s',
+    (columns, dateOf) => {
+      const rows = largestFirst(rowsOf('tea', DAILY, dateOf));
+      expect(isSuspected(csvOf(rows, `${columns},path,views`), CHOSEN)).toBe(false);
+    },
+  );
 
   test('with --count-rows, because that reads no counts', () => {
     expect(isSuspected(csvOf(rowsOf('tea', TOTALS)), { countRows: true })).toBe(false);
