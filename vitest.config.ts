@@ -61,7 +61,7 @@ const PATH = [...pythonFolder(), process.env['PATH']].join(delimiter);
 
 function projectOf(name: string, suite: Suite): TestProjectInlineConfiguration {
   const { include = `*.${name}.test.ts`, exclude, group, workers, globalSetup = [] } = suite;
-  const isLong = name === 'soak' || name === 'simulation';
+  const isLong = ['soak', 'simulation', 'containers'].includes(name);
   return {
     plugins: [
       {

@@ -27,6 +27,7 @@ const [SNAPSHOT = 'false', EXPORT = 'false', RESTORE_SNAPSHOT = 'false', MERGE =
   [...ETCD_STEPS, ...commandsUnder('etcd.md', 'If your backup is an export')].map(
     (commands) => `${ETCD_FUNCTIONS}\n${commands}`,
   );
+const CHECK_MEMBER = `${ETCD_FUNCTIONS}\non_etcd exec -T etcd-1 etcdctl endpoint health`;
 const ETCD_UP = commandsUnder('etcd.md', 'In containers').at(-1) ?? 'false';
 const PACK = commandsUnder('backups.md', 'On the old machine').at(-1) ?? 'false';
 const UNPACK = commandsUnder('backups.md', 'On the new machine').at(-1) ?? 'false';
@@ -86,6 +87,8 @@ async function start(deployment: typeof DOCKER) {
     });
   /** Resolves with the name of a backup. The default is the last server, so that a restore cannot assume the first. */
   const backUp = async (url = urls.at(-1) ?? '') => {
+    // The servers already count with two members of etcd, so the member that takes the snapshot may still be starting.
+    if (deployment === ON_ETCD) await eventually(() => operator.follow(CHECK_MEMBER));
     await operator.follow(deployment.backUp, { url, token: token() });
     return readdirSync(operator.directory).find((name) => /^(?:counters|etcd)-\d/.test(name)) ?? '';
   };
@@ -229,7 +232,7 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       await followMerge(operator, MERGE);
       expect(await runJobs(started, 'a')).toBe(151);
       await add(7);
-      await operator.follow(MERGE);
+      await followMerge(operator, MERGE);
       await allHave(158);
     });
 
@@ -239,7 +242,7 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       await operator.loseMachine();
       await operator.follow(ETCD_UP);
       await add(7);
-      await operator.follow(MERGE);
+      await followMerge(operator, MERGE);
       await allHave(107);
       const output = await followMerge(operator, CONVERT, { backup: 'counters-later.json' });
       expect(await operator.list('volume')).toHaveLength(3);

@@ -32,7 +32,9 @@ async function causeSnapshot(endpoint: string, { port }: ServerProcess): Promise
   const increments = Array.from({ length: 230 }, (_, n) => ({ key: `${n}`.padEnd(245, 'x') }));
   const filling = { method: 'POST', path: '/counters/incr', body: JSON.stringify({ increments }) } as const;
   const before = await latestSnapshot(endpoint);
-  for (let batch = 0; batch < 160; batch++) await ask({ port }, filling, 60_000);
+  // A refused batch adds nothing to the log, so it is repeated.
+  for (let batch = 0; batch < 160; batch++)
+    await until(async () => (await ask({ port }, filling, 60_000)).status === 200);
   await until(async () => (await latestSnapshot(endpoint)) !== before);
 }
 
@@ -99,7 +101,8 @@ test.skipIf(!hasEtcd || !hasLastRelease).each(['SIGTERM', 'SIGSTOP'] as const)(
       await launch('4.1.0', ports[0]).serving(),
       await launch('4.1.0', ports[1]).serving(),
     ];
-    const load = new Load({ clients: CLIENTS, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
+    // A client loses seconds whenever it picks the paused server, so a few clients could need minutes for 50 increments.
+    const load = new Load({ clients: 16, keys: KEYS, targets: () => ports.map((port) => ({ port })) });
     // Both servers write before the snapshot, so that the snapshot has several lanes.
     await load.more(100);
     await first.post('/counter/incr/likes', { once: 'before the snapshot' });

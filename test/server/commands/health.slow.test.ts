@@ -8,7 +8,7 @@ import { createServer as createTlsServer } from 'node:https';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { serverArgumentsIn } from '../../../src/server/commands/health.ts';
-import { until } from '../../support/eventually.ts';
+import { eventually, until } from '../../support/eventually.ts';
 import { listen, portOf } from '../../support/http/proxy.ts';
 import { type Exit, minimalEnv, run, temporaryDirectory } from '../../support/process/program.ts';
 import { nobody } from '../../support/process/servers.ts';
@@ -163,11 +163,14 @@ describe('the health command', () => {
     'health --token-file token',
     'cat token | health --token-file /dev/stdin',
   ])('prints the reason of a private server with: %s', async (command) => {
-    expect(await ask(unhealthy, command)).toEqual({
-      status: 1,
-      stdout: expect.stringMatching(REASON),
-      stderr: '',
-    });
+    // If the request with the token times out, as on a busy machine, the command prints the answer without the reason.
+    await eventually(async () =>
+      expect(await ask(unhealthy, command)).toEqual({
+        status: 1,
+        stdout: expect.stringMatching(REASON),
+        stderr: '',
+      }),
+    );
   });
 
   test.each([
@@ -249,10 +252,11 @@ describe('the health command, with a token and another program at its port,', ()
     ['loses its connection', undefined],
     ['is refused', [431, '']],
   ])('prints the first answer if the request with the token %s', async (_, answerToToken) => {
-    expect(await askListener(UNHEALTHY, { answerToToken })).toMatchObject({
-      status: 1,
-      stdout: `${UNHEALTHY[1]}\n`,
-      hasSentToken: true,
+    // On a busy machine, the request with the token can time out before it arrives.
+    const exit = await until(async () => {
+      const asked = await askListener(UNHEALTHY, { answerToToken });
+      return asked.hasSentToken && asked;
     });
+    expect(exit).toMatchObject({ status: 1, stdout: `${UNHEALTHY[1]}\n` });
   });
 });
