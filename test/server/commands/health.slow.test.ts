@@ -8,7 +8,7 @@ import { createServer as createTlsServer } from 'node:https';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { serverArgumentsIn } from '../../../src/server/commands/health.ts';
-import { eventually, until } from '../../support/eventually.ts';
+import { until } from '../../support/eventually.ts';
 import { listen, portOf } from '../../support/http/proxy.ts';
 import { type Exit, minimalEnv, run, temporaryDirectory } from '../../support/process/program.ts';
 import { nobody } from '../../support/process/servers.ts';
@@ -164,13 +164,12 @@ describe('the health command', () => {
     'cat token | health --token-file /dev/stdin',
   ])('prints the reason of a private server with: %s', async (command) => {
     // If the request with the token times out, as on a busy machine, the command prints the answer without the reason.
-    await eventually(async () =>
-      expect(await ask(unhealthy, command)).toEqual({
-        status: 1,
-        stdout: expect.stringMatching(REASON),
-        stderr: '',
-      }),
-    );
+    const exit = await until(async () => {
+      const asked = await ask(unhealthy, command);
+      const hasTimedOut = asked.status === 1 && asked.stderr === '' && !REASON.test(asked.stdout);
+      return !hasTimedOut && asked;
+    });
+    expect(exit).toEqual({ status: 1, stdout: expect.stringMatching(REASON), stderr: '' });
   });
 
   test.each([

@@ -27,8 +27,8 @@ const YEAR_FIRST = /^\d{4}(?:$|\W?W?\d)/;
 /** Matches dates such as `31.1.2026` or `1/31/26`, and captures their three numbers. */
 const YEAR_LAST = /^(\d\d?)[-/.](\d\d?)[-/.](\d+)/;
 
-/** Matches a word such as `Jan` or `PM`, whose place in the alphabet says nothing about its place in time. */
-const WORD = /\p{L}{2}/u;
+/** Matches a part of a date that can follow its larger units in a column of its own, such as `12`, `Q1` or `03:00`. */
+const PART = /^\p{L}?\d+(?::\d\d)*$/u;
 
 interface DatedCount {
   /** The dates in the row, as one text. */
@@ -107,9 +107,7 @@ function orderOf(periods: readonly string[]): Comparison | undefined {
 function sortableStart(period: string, isDayFirst: boolean): string {
   const parts: string[] = [];
   for (const date of period.split('\t')) {
-    // A later column can have a part of the date, such as `12`, `Q1` or `03:00`.
-    const isPart = parts.length > 0 && !WORD.test(date);
-    const part = sortableForm(date, isDayFirst) ?? (isPart ? date : undefined);
+    const part = parts.length > 0 && PART.test(date) ? date : sortableForm(date, isDayFirst);
     if (part === undefined) break;
     parts.push(part);
   }

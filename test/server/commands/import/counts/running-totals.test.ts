@@ -100,10 +100,16 @@ describe('import suspects running totals', () => {
     expect(files.map((file) => isSuspected(file, CHOSEN))).toEqual([true, true]);
   });
 
-  test('if hours with AM and PM have a column of their own', () => {
-    const hours = ['9:00 AM', '10:00 AM', '11:00 AM', '12:00 PM', '1:00 PM', '2:00 PM', '3:00 PM'];
-    const rows = rowsOf('tea', TOTALS, (day) => `2026-01-07,${hours[day - 7]}`);
-    expect(isSuspected(csvOf(rows, 'date,hour,path,views'), CHOSEN)).toBe(true);
+  const hourOf = (day: number): string => `2026-01-07,${((day + 1) % 12) + 1}:00`;
+
+  test.each<[string, string, DateFormat]>([
+    ['1:00 PM', 'date,hour', (day) => `${hourOf(day)} ${day < 10 ? 'AM' : 'PM'}`],
+    ['1:00 p.m.', 'date,hour', (day) => `${hourOf(day)} ${day < 10 ? 'a.m.' : 'p.m.'}`],
+    ['Q1 2026', 'published,quarter', (day) => `2019-12-05,Q${(day % 4) + 1} ${2020 + Math.floor(day / 4)}`],
+    ['1/2026', 'published,month', (day) => `2019-12-05,${day < 13 ? `${day}/2025` : '1/2026'}`],
+    ['31.01.', 'year,date', (day) => (day < 10 ? `2026,${day + 22}.01.` : `2026,0${day - 9}.02.`)],
+  ])('in rows that are oldest first if a later column has dates like %s', (_, columns, dateOf) => {
+    expect(isSuspected(csvOf(rowsOf('tea', TOTALS, dateOf), `${columns},path,views`), CHOSEN)).toBe(true);
   });
 
   test('if a date that never changes comes before the date of each row', () => {
