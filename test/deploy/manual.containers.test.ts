@@ -87,7 +87,7 @@ async function start(deployment: typeof DOCKER) {
     });
   /** Resolves with the name of a backup. The default is the last server, so that a restore cannot assume the first. */
   const backUp = async (url = urls.at(-1) ?? '') => {
-    // The servers already count with two members of etcd, so the member that takes the snapshot may still be starting.
+    // Increments only need two of etcd's three members, so the member that takes the snapshot may still be starting.
     if (deployment === ON_ETCD) await eventually(() => operator.follow(CHECK_MEMBER));
     await operator.follow(deployment.backUp, { url, token: token() });
     return readdirSync(operator.directory).find((name) => /^(?:counters|etcd)-\d/.test(name)) ?? '';

@@ -90,7 +90,10 @@ export class RunningTotals {
 
 type Comparison = (a: string, b: string) => number;
 
-/** Returns a function that compares two of these periods by time, or undefined if two of them cannot be told apart. */
+/**
+ * Returns a function that compares two of these periods by time. Returns undefined if two periods only differ in columns
+ * that cannot be sorted, as `2026,Jan` and `2026,Feb` do.
+ */
 function orderOf(periods: readonly string[]): Comparison | undefined {
   // If no first number is above 12 although it is the day, the dates are nearly always of one month or of one day of the
   // month, and either reading gives the same order.
