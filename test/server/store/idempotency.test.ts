@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
+  bytesOfRecord,
   hasCountedFrom,
   type IdempotencyRecord,
   IdempotencyRecords,
@@ -78,6 +79,28 @@ test('if two records with the same id are restored from the log, the record with
   records.restore('a', record(1050, 2), 1);
   records.restore('a', record(1000, 1), 2);
   expect(records.get('a', 1051)).toEqual(record(1050, 2));
+});
+
+test('restoring a record drops an earlier record of its client only if the window of the earlier record has passed', () => {
+  const idsAfter = (laterMs: number): string[] => {
+    const records = recordsWith({});
+    records.restore('c;n=1;done=0', record(1000), 1);
+    records.restore('c;n=2;done=0', record(1000 + laterMs), 1);
+    return records.ids();
+  };
+  expect(idsAfter(99)).toEqual(['c;n=1;done=0', 'c;n=2;done=0']);
+  expect(idsAfter(100)).toEqual(['c;n=2;done=0']);
+});
+
+test('the size of the records counts until the newest record has expired, and not only until the oldest has', () => {
+  const records = recordsWith({ a: 1000, b: 1050 });
+  const bytes = bytesOfRecord('a', record(1000)) + bytesOfRecord('b', record(1050)) + 2 * 30;
+  expect([1099, 1100, 1149, 1150].map((nowMs) => records.bytesAt(nowMs, 30))).toEqual([
+    bytes,
+    bytes,
+    bytes,
+    0,
+  ]);
 });
 
 test('__proto__ and constructor are ordinary idempotency keys', () => {
