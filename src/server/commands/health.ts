@@ -17,7 +17,8 @@ import { urlFlags } from './url-command.ts';
 const healthHelp = `Usage: g-counter-server health [options of the server]
 
 Requests /health from the server on this machine and prints the response. Exits
-with 0 if the server accepts increments, and with 1 otherwise.
+with 0 if the server accepts increments, and with 1 otherwise, also if another
+program answers at the port.
 
 Pass the same --port, --host and --tls-cert as to the server. In a container,
 you can omit them: the default is the options that the container started with.

@@ -39,9 +39,10 @@ export async function askHealth(
 }
 
 function kindOf(status: number, body: string): HealthResponse['kind'] {
-  if (status === 200) return 'ok';
   const { status: state, node_id: nodeId, reason } = fieldsIn(body);
-  if (status !== 503 || typeof state !== 'string' || typeof nodeId !== 'string') return 'other';
+  if (typeof state !== 'string' || typeof nodeId !== 'string') return 'other';
+  if (status === 200 && state === 'ok') return 'ok';
+  if (status !== 503) return 'other';
   return reason === undefined ? 'unexplained' : 'explained';
 }
 

@@ -222,16 +222,28 @@ describe('the health command, with a token and another program at its port,', ()
   }
 
   test.each<[string, Answer]>([
-    ["a healthy server's", [200, '{"status":"ok","node_id":"node-1"}']],
     ["a starting server's, which has no reason", [503, '{"status":"starting"}']],
     ['one that has its reason', [503, '{"status":"out","node_id":"node-1","reason":"removed"}']],
     ['a page with status 200', [200, '<p>Another program']],
+    ["another program's, with a status of ok but no node id", [200, '{"status":"ok"}']],
+    ['JSON with status 200, a node id and another status', [200, '{"status":"green","node_id":"a"}']],
+    ["a healthy server's body with status 202", [202, '{"status":"ok","node_id":"node-1"}']],
     ['a page with status 503', [503, '<p>No "node_id" is available']],
     ['other JSON with status 503', [503, 'null']],
     ['JSON with a node id and status 404', [404, '{"status":"not found","node_id":"a"}']],
-  ])('prints the answer and sends no token if the answer is %s', async (_, [status, body]) => {
+  ])('prints the answer, exits with 1 and sends no token if the answer is %s', async (_, [status, body]) => {
     expect(await askListener([status, body])).toEqual({
-      status: status === 200 ? 0 : 1,
+      status: 1,
+      stdout: `${body}\n`,
+      stderr: '',
+      hasSentToken: false,
+    });
+  });
+
+  test("exits with 0 and sends no token if the answer is a healthy server's", async () => {
+    const body = '{"status":"ok","node_id":"node-1"}';
+    expect(await askListener([200, body])).toEqual({
+      status: 0,
       stdout: `${body}\n`,
       stderr: '',
       hasSentToken: false,
