@@ -57,8 +57,8 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
    * has confirmed the like or it is too late to send it, and then 'liked'.
    */
   const likes = new Map();
-  /** The posts for which this page is sending a like and has no response yet. */
-  const sending = new Set();
+  /** For each post whose like this page is sending without a response yet, an object that identifies that call. */
+  const sending = new Map();
   /** The posts whose badges are out of date. */
   const changed = new Set();
   /** The action URLs of the forms whose counts are waiting to be read. */
@@ -84,6 +84,8 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
   /** Formats a count the way the server's badge does, such as 1,234. */
   const formatted = (count) => count.toLocaleString('en');
   const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+  /** Whether a retry can succeed. While the server is down, proxies send statuses of their own, such as Cloudflare's 521. */
+  const isTemporary = (status) => status === 408 || status === 429 || status >= 500;
 
   /**
    * Sends a request, and retries it with backoff until the server accepts or refuses it. If a later call asks for the
@@ -98,7 +100,7 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
       const signal = AbortSignal.timeout?.(TIMEOUT_MS);
       const answer = await fetch(url, { ...request, signal }).catch(() => undefined);
       const json = await answer?.json().catch(() => undefined);
-      const isFinal = answer?.ok ? json : answer && ![408, 429, 500, 502, 503, 504].includes(answer.status);
+      const isFinal = answer?.ok ? json : answer && !isTemporary(answer.status);
       if (isFinal) return { ok: answer.ok, status: answer.status, json };
       // The random factor keeps all visitors from retrying at the same moment.
       await pause(waitMs * (0.5 + Math.random() / 2));
@@ -248,13 +250,16 @@ globalThis[Symbol.for('g-counter.likes')] ??= (() => {
   async function like(action) {
     const post = postOf(action);
     const state = recall(post);
-    sending.add(post);
+    const call = {};
+    sending.set(post, call);
     // The server counts each visitor once, so retries are safe while the click is recent. `keepalive` lets the request
     // finish if the visitor leaves.
     const request = { method: 'POST', keepalive: true };
     const { ok, status, json } = await ask(withQuery(action, 'once', visitor()), request, () =>
       isRecent(state),
     );
+    // If a later click has taken over, only its outcome decides whether the like still has to be sent.
+    if (sending.get(post) !== call) return;
     sending.delete(post);
     // A like without a response may have counted, so its button stays pressed.
     const isRefused = !ok && status !== undefined;
