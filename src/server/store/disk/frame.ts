@@ -122,4 +122,4 @@ export class CorruptFile extends Error {
 
 /** Tells an operator what to do about a corrupt data directory. */
 export const ADVICE =
-  'Restore the data directory from a backup. If you have none, start the server with a new, empty directory. A member of a cluster keeps its --node-id, and gets the counts from its peers. Give a standalone server a new --node-id that no server has had, or its new counts can hide the old ones. Then merge the totals from counters.json in the old directory into it (POST /counter/merge/KEY)';
+  'Restore the data directory from a backup. If you have none, start the server with a new, empty directory. A member of a cluster keeps its --node-id, and gets the counts from its peers. Give a standalone server a new --node-id that no server has had, or its new counts can hide the old ones. Then merge the totals from counters.json in the old directory into it (POST /counter/merge/KEY). That file lacks the latest increments and all visitors';
