@@ -311,6 +311,7 @@ function rewritten(files: Files, rewrite: (record: LogRecord, isLast: boolean) =
       if (maxBytes === undefined) yield await read(name);
     },
     sizeOf: (name) => files.sizeOf(name),
+    freeBytes: () => files.freeBytes(),
     open: (name) => files.open(name),
     rename: (from, to) => files.rename(from, to),
     remove: (name) => files.remove(name),

@@ -117,6 +117,7 @@ export const areas = [
         'backup.heavy',
         'segments.heavy',
         'truncation.heavy',
+        'full-disk.heavy',
         'failure.heavy',
         'missing-directory.heavy',
         'replaced-directory.heavy',

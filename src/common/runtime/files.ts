@@ -18,6 +18,11 @@ export interface Files {
    * because every commit calls it, and the system answers from memory in a fraction of the time that a thread would need.
    */
   sizeOf(name: string): number | undefined;
+  /**
+   * Returns the number of bytes that the directory's file system reports as free. Throws if the system cannot tell. The
+   * figure can be too high, as under a quota, or too low, as for root, who may also use the reserved blocks.
+   */
+  freeBytes(): number;
   /** Opens a file at its end, creating it if it does not exist. */
   open(name: string): Promise<AppendFile>;
   /** Renames a file, replacing any file of that name. */

@@ -247,6 +247,10 @@ export class SimulatedFiles implements Files {
     return this.directory.has(name) ? this.directory.at(name).size : undefined;
   }
 
+  freeBytes(): number {
+    return Infinity;
+  }
+
   async open(name: string): Promise<AppendFile> {
     if (!this.directory.has(name)) {
       await this.perform(`create ${name}`, () => this.directory.change([[name, new Inode()]]));

@@ -20,6 +20,12 @@ export class DiskError extends Error {
   }
 }
 
+/** The size of a simulated disk, and how much of it another program uses. A test can change both at any time. */
+export interface Space {
+  totalBytes: number;
+  otherBytes: number;
+}
+
 /** Simulated files, with methods that let tests inspect them, damage them and inject faults. */
 export class MemoryFiles extends SimulatedFiles {
   /** The completed operations, in order. Reads are not listed, because they change nothing. */
@@ -27,8 +33,32 @@ export class MemoryFiles extends SimulatedFiles {
   /** Awaited before each operation. If it rejects, the operation fails. */
   before: (operation: string) => Promise<void> = () => Promise.resolve();
 
-  constructor(directory = new Directory()) {
+  /** An append that does not fit writes what fits, and fails with ENOSPC. */
+  readonly space: Space;
+
+  constructor(directory = new Directory(), space: Space = { totalBytes: Infinity, otherBytes: 0 }) {
     super(directory, (operation) => this.before(operation));
+    this.space = { ...space };
+  }
+
+  /** The total length of the files. */
+  get usedBytes(): number {
+    return this.names().reduce((sum, name) => sum + this.directory.at(name).size, 0);
+  }
+
+  /** The room that is really left. `freeBytes` reports the same, unless a test replaces that method. */
+  get #room(): number {
+    const { totalBytes, otherBytes } = this.space;
+    return totalBytes === Infinity ? Infinity : Math.max(0, totalBytes - otherBytes - this.usedBytes);
+  }
+
+  override freeBytes(): number {
+    return this.#room;
+  }
+
+  /** Lets the other program grow or shrink until `bytes` are free, or until it has nothing left. */
+  leaveFree(bytes: number): void {
+    this.space.otherBytes = Math.max(0, this.space.totalBytes - this.usedBytes - bytes);
   }
 
   names(): string[] {
@@ -88,12 +118,12 @@ export class MemoryFiles extends SimulatedFiles {
 
   /** Returns the files after a crash of the process, but not of the machine. Unsynced data survives. */
   clone(): MemoryFiles {
-    return new MemoryFiles(this.directory.clone());
+    return new MemoryFiles(this.directory.clone(), this.space);
   }
 
   /** Returns the files after a power loss. `choose` decides which unsynced changes survive. */
   crash(choose: Choose): MemoryFiles {
-    return new MemoryFiles(this.directory.crash(choose));
+    return new MemoryFiles(this.directory.crash(choose), this.space);
   }
 
   /** Returns a copy, as a backup tool would make it: the same contents in new files. */
@@ -112,6 +142,7 @@ export class MemoryFiles extends SimulatedFiles {
 
   protected override async append(inode: Inode, bytes: Buffer): Promise<void> {
     try {
+      if (bytes.length > this.#room) throw new DiskError('ENOSPC', this.#room);
       await super.append(inode, bytes);
     } catch (error) {
       if (error instanceof DiskError) inode.append(bytes.subarray(0, error.taken));

@@ -7,12 +7,10 @@
  * replaced data directory (see directory-check.ts). Each snapshot checks for that, and the store then refuses increments.
  */
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
-import { type Clock, type Timer, pause } from '../../../common/runtime/clock.ts';
+import { type Timer, pause } from '../../../common/runtime/clock.ts';
 import type { Counter } from '../counters.ts';
 import { partsOf } from '../../../common/crdt/counter-state.ts';
 import { asError } from '../../../common/runtime/error.ts';
-import type { Files } from '../../../common/runtime/files.ts';
-import type { Log } from '../../../common/runtime/log.ts';
 import type { Snapshot } from './record.ts';
 import {
   SNAPSHOT_TEMPORARY,
@@ -24,12 +22,8 @@ import {
 import { Truncation, type TruncationOptions } from './truncation.ts';
 
 interface SnapshotterOptions extends TruncationOptions {
-  readonly files: Files;
-  readonly clock: Clock;
   /** The size of the existing `counters.json` in bytes, or undefined if there is none. */
   readonly snapshotBytes: number | undefined;
-  /** Logs when snapshots fail, and when they succeed again. */
-  readonly warn: Log;
   /** Called when a snapshot fails and the write-ahead log has become unwritable too. */
   readonly onFailure: (error: unknown) => void;
   /** Awaited after each successful snapshot, when the data directory has all counts. */
@@ -95,7 +89,7 @@ export class Snapshotter {
     this.#behind = true;
     this.#hasLogged = true;
     if (this.#running !== undefined || this.#closing) return;
-    if (this.#failures === 0 && this.#hasOutgrown()) this.#start();
+    if (this.#failures === 0 && this.#isTruncationUrgent()) this.#start();
     else if (this.#timer === undefined) this.#startIn(this.#delayMs());
   }
 
@@ -118,8 +112,8 @@ export class Snapshotter {
     return this.#behind || this.#hasLogged;
   }
 
-  #hasOutgrown(): boolean {
-    return this.#truncation.hasOutgrown(this.#snapshotBytes);
+  #isTruncationUrgent(): boolean {
+    return this.#truncation.isUrgent(this.#snapshotBytes);
   }
 
   #start(): void {
@@ -194,7 +188,7 @@ export class Snapshotter {
     this.#behind = false;
     // Start a new segment, so that the older ones can be deleted. At shutdown, this makes the next start fast. It also
     // lets recovery notice if someone later copies older files into this directory.
-    const rotates = this.#closing || this.#hasOutgrown();
+    const rotates = this.#closing || this.#isTruncationUrgent();
     if (rotates) {
       this.#hasLogged = false;
       await log.rotate();
@@ -206,7 +200,7 @@ export class Snapshotter {
     await log.checkDirectory('replaced');
     await log.append({ snapshot });
     await this.#place(snapshot);
-    if (oldest < newest && (rotates || this.#truncation.isCheap() || log.hasDoubtfulSegment))
+    if (oldest < newest && this.#truncation.followsSnapshot(rotates))
       await this.#truncation.removeBefore(newest, snapshot);
   }
 

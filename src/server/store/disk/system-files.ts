@@ -3,7 +3,7 @@
  *
  * Apart from lock.ts, the disk store does all its I/O through this interface, so tests can substitute a simulated disk.
  */
-import { constants, createReadStream, fdatasync, statSync, write } from 'node:fs';
+import { constants, createReadStream, fdatasync, statfsSync, statSync, write } from 'node:fs';
 import { mkdir, open, readFile, readdir, rename, rm, stat } from 'node:fs/promises';
 import * as paths from 'node:path';
 import { type AppendFile, type Files, orClose } from '../../../common/runtime/files.ts';
@@ -30,6 +30,10 @@ export async function openDirectory(relative: string): Promise<Files> {
       } catch (error) {
         return undefinedIfAbsent(error);
       }
+    },
+    freeBytes() {
+      const { bavail, bsize } = statfsSync(path);
+      return bavail * bsize;
     },
     async open(name) {
       await checkFile(at(name));

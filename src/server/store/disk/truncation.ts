@@ -11,18 +11,31 @@
  * - There is little to copy.
  * - An older segment may be lost or damaged, so that memory may have the only copy of its visitors and idempotency records.
  *
+ * In the first two cases, and at a stop, a truncation only begins if the disk has room for the copy of the visitors. A
+ * copy that fails stays in the log, and the next attempt starts over, so the attempts would take all the room that the
+ * operator frees. Idempotency records need no such check, because they are copied one segment at a time, and a later
+ * attempt continues with the rest.
+ *
  * Recovery requires all segments from the `logFrom` of a snapshot on. A new snapshot names the oldest segment there, and
  * only a truncation raises that number, after it has copied what a segment holds. Without that order, a server could
  * start without a segment, and count the repeats of its visitors again.
  */
+import type { Clock } from '../../../common/runtime/clock.ts';
+import type { Files } from '../../../common/runtime/files.ts';
+import { atMostHourly, type Log } from '../../../common/runtime/log.ts';
 import { bytesOfRecord, type IdempotencyRecord } from '../idempotency.ts';
 import { ENTRY_CHARS } from '../visit-entry.ts';
 import type { Snapshot } from './record.ts';
 import type { Committed } from './recovery.ts';
+import { segmentName } from './segment.ts';
 import type { WriteAheadLog } from './write-ahead-log.ts';
 
 export interface TruncationOptions extends Committed {
   readonly log: WriteAheadLog;
+  readonly files: Files;
+  readonly clock: Clock;
+  /** Logs an event that is unusual but not an error. */
+  readonly warn: Log;
   /** Returns the time in milliseconds on the log's clock, which only advances while the server is running. */
   readonly nowMs: () => number;
   /** The log must be larger than this many bytes before its size triggers a snapshot and a truncation. */
@@ -39,31 +52,38 @@ export const MIN_LOG_BYTES = 16 * 2 ** 20;
 const RECORD_BYTES = { running: 65_536, stopping: 2 ** 20 };
 /** The typical number of bytes that an idempotency record takes in the log, in addition to its size in memory. */
 const ENCODING_BYTES = 30;
+/** After the disk had too little room, commits do not ask for its free space again for this long. */
+const ROOM_INTERVAL_MS = 5000;
 
 export class Truncation {
   readonly #options: TruncationOptions;
+  readonly #warnOfRoom: Log;
+  readonly #warnOfDamage: Log;
   #recordBytes = RECORD_BYTES.running;
+  /** When the disk last had too little room. */
+  #lackedRoomMs = -Infinity;
 
   constructor(options: TruncationOptions) {
     this.#options = options;
+    this.#warnOfRoom = atMostHourly(options.clock, options.warn);
+    this.#warnOfDamage = atMostHourly(options.clock, options.warn);
   }
 
   /**
-   * Whether a truncation would free more than `minLogBytes`, and more than twice what it has to write for the snapshot
-   * and the copies.
+   * Whether the log should be truncated now, without waiting for the next snapshot. Every commit calls this. A server
+   * that lacks room keeps asking here, because its next snapshot can be hours away.
    */
-  hasOutgrown(snapshotBytes: number): boolean {
-    const { log, minLogBytes } = this.#options;
-    const copiedBytes = this.#bytesToCopy();
-    return log.bytes - copiedBytes > Math.max(minLogBytes, 2 * (snapshotBytes + copiedBytes));
+  isUrgent(snapshotBytes: number): boolean {
+    if (this.#options.clock.nowMs() - this.#lackedRoomMs < ROOM_INTERVAL_MS) return false;
+    return this.#hasOutgrown(snapshotBytes) && this.#checkRoom();
   }
 
   /**
-   * Whether the copies take less than a quarter of a segment. They must fit into one segment even if the estimate is too
-   * low, or else they would leave an older segment behind, and every snapshot would truncate the log again.
+   * Whether a truncation follows the snapshot that has just been written. `isWanted` says that the truncation was urgent
+   * when the snapshot began, or that the server is stopping. The room can have changed since then.
    */
-  isCheap(): boolean {
-    return this.#bytesToCopy() < this.#options.minLogBytes / 2;
+  followsSnapshot(isWanted: boolean): boolean {
+    return !this.#checkOlderSegments() || ((isWanted || this.#isCheap()) && this.#checkRoom());
   }
 
   /** Switches to large records, also in a truncation that has already begun. Call this when the server stops. */
@@ -86,6 +106,51 @@ export class Truncation {
       await log.checkDirectory();
       await log.removeBefore(segment + 1);
     }
+  }
+
+  /**
+   * Whether a truncation would free more than `minLogBytes`, and more than twice what it has to write for the snapshot
+   * and the copies.
+   */
+  #hasOutgrown(snapshotBytes: number): boolean {
+    const { log, minLogBytes } = this.#options;
+    const copiedBytes = this.#bytesToCopy();
+    return log.bytes - copiedBytes > Math.max(minLogBytes, 2 * (snapshotBytes + copiedBytes));
+  }
+
+  /**
+   * Whether the copies take less than a quarter of a segment. They must fit into one segment even if the estimate is too
+   * low, or else they would leave an older segment behind, and every snapshot would truncate the log again.
+   */
+  #isCheap(): boolean {
+    return this.#bytesToCopy() < this.#options.minLogBytes / 2;
+  }
+
+  /** Returns whether the older segments can be relied on. Warns if something has deleted or changed one of them. */
+  #checkOlderSegments(): boolean {
+    const doubt = this.#options.log.doubtAboutOlder();
+    if (doubt?.kind === 'deleted' || doubt?.kind === 'resized') {
+      const finding =
+        doubt.kind === 'deleted' ? 'has been deleted or emptied' : 'has been shortened or extended';
+      this.#warnOfDamage(
+        `${segmentName(doubt.segment)} ${finding}, so the server is rewriting its log: keep cleaning jobs and other programs away from the data directory, or the next start can fail`,
+      );
+    }
+    return doubt === undefined;
+  }
+
+  /** Returns whether the disk may have room for the copy of the visitors. Warns if it has not. */
+  #checkRoom(): boolean {
+    const { files, clock, visitors, minLogBytes } = this.#options;
+    const copyBytes = ENTRY_CHARS * visitors.size;
+    // The margin is for the increments that are written during the copy.
+    const neededBytes = copyBytes + Math.min(copyBytes, minLogBytes);
+    if (mayHaveRoom(files, neededBytes)) return true;
+    this.#lackedRoomMs = clock.nowMs();
+    this.#warnOfRoom(
+      `the disk is nearly full, and the log cannot shrink until ${Math.ceil(neededBytes / 1e6)} MB are free: make room, but do not delete the .log files in the data directory, which hold counts`,
+    );
+    return false;
   }
 
   /**
@@ -128,5 +193,18 @@ export class Truncation {
       if (bytes > this.#recordBytes) await append();
     }
     if (copies.size > 0) await append();
+  }
+}
+
+/**
+ * Returns false only if the file system reports some free space, but less than `bytes`. A report of none proves nothing,
+ * because root can still write to the reserved blocks of ext4. On a disk that is really full, an attempt wastes nothing.
+ */
+function mayHaveRoom(files: Files, bytes: number): boolean {
+  try {
+    const freeBytes = files.freeBytes();
+    return freeBytes === 0 || freeBytes >= bytes;
+  } catch {
+    return true;
   }
 }

@@ -62,6 +62,15 @@ export interface Log {
   readonly unsynced: readonly string[];
 }
 
+/**
+ * A reason not to rely on the older segments. A segment is `deleted` if its file is gone or empty, and `resized` if the
+ * file has another length than was written. It is `unverified` if its length cannot be read, or if it has been put back
+ * after the directory was missing or replaced.
+ */
+type Doubt =
+  | { readonly kind: 'deleted' | 'resized'; readonly segment: number }
+  | { readonly kind: 'unverified' };
+
 /** Returns the state of the log in an empty data directory, before the first segment has been written. */
 export const emptyLog = (identity: Identity): Log => ({
   newest: {
@@ -206,7 +215,7 @@ export class WriteAheadLog {
   #failure: Error | undefined = new Error('the log is not open');
   /** Set when the directory is found missing or replaced. Unlike `#failure`, this leaves `#file` open and intact. */
   #directoryError: DirectoryError | undefined;
-  /** The number of the newest segment when the directory was last found again. A repair only verifies that segment. */
+  /** The segments before this number may have been put back after the directory was missing or replaced, unverified. */
   #putBackBefore = 0;
   #fullAtBytes: number;
 
@@ -248,15 +257,15 @@ export class WriteAheadLog {
     return this.newest - this.#log.older.length;
   }
 
-  /**
-   * Whether a segment other than the newest may be lost or damaged: its file does not have the length that was written,
-   * or has been put back after the directory was missing or replaced.
-   */
-  get hasDoubtfulSegment(): boolean {
-    return (
-      this.oldest < this.#putBackBefore ||
-      this.#log.older.some(({ head, bytes }) => this.#directory.lengthOf(head.number) !== bytes)
-    );
+  /** Returns why a segment other than the newest may be lost or damaged, or undefined if nothing suggests that. */
+  doubtAboutOlder(): Doubt | undefined {
+    let isUnreadable = false;
+    for (const { head, bytes } of this.#log.older) {
+      const length = this.#directory.lengthOf(head.number);
+      if (length === undefined) isUnreadable = true;
+      else if (length !== bytes) return { kind: length === 0 ? 'deleted' : 'resized', segment: head.number };
+    }
+    return isUnreadable || this.oldest < this.#putBackBefore ? { kind: 'unverified' } : undefined;
   }
 
   /**
@@ -306,6 +315,7 @@ export class WriteAheadLog {
     await orClose(written.file, files.syncDirectory());
     this.#file = written.file;
     this.#failure = undefined;
+    // A repair only verifies the newest segment.
     if (this.#directoryError !== undefined) this.#putBackBefore = this.newest;
     this.#directoryError = undefined;
   }
@@ -410,6 +420,8 @@ export class WriteAheadLog {
   prepareLastSnapshot(): Promise<DirectoryError | undefined> {
     return this.#afterEarlier(async () => {
       const found = await this.#inspect();
+      // No repair has verified the files since they were found missing or replaced, so even the newest is in doubt.
+      if (this.#directoryError !== undefined) this.#putBackBefore = this.newest + 1;
       this.#directoryError = found?.kind === 'replaced' ? found : undefined;
       return found;
     });

@@ -3,6 +3,7 @@
  * Also tests what a simulated crash can leave behind.
  */
 import { execFileSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { mkdir, rmdir, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -224,4 +225,25 @@ test('a simulated full disk can write part of an append before it fails', async 
   await append(files, 'a', 'one');
   await expect(append(files, 'a', 'two')).rejects.toThrow('ENOSPC');
   expect(files.contents()).toEqual({ a: 'onetw' });
+});
+
+test('a simulated disk of a fixed size only takes what another program leaves free, also after a crash', async () => {
+  const files = new MemoryFiles();
+  Object.assign(files.space, { totalBytes: 10, otherBytes: 5 });
+  await append(files, 'a', 'one');
+  expect([files.freeBytes(), files.crash(everything).freeBytes()]).toEqual([2, 2]);
+  await expect(append(files, 'a', 'two')).rejects.toThrow('ENOSPC');
+  expect([files.contents(), files.freeBytes()]).toEqual([{ a: 'onetw' }, 0]);
+  await files.remove('a');
+  expect(files.freeBytes()).toBe(5);
+});
+
+test('a real directory reports the free space that df shows, and throws once it is gone', async () => {
+  const path = join(temporary, 'space');
+  const files = await openDirectory(path);
+  const [, kibibytes] = /(\d+) +\d+%/.exec(execFileSync('df', ['-Pk', path], { encoding: 'utf8' })) ?? [];
+  // Other programs write to the same disk in the meantime.
+  expect(files.freeBytes() / 1024 / Number(kibibytes)).toSatisfy((ratio) => ratio > 0.5 && ratio < 2);
+  await rmdir(path);
+  expect(() => files.freeBytes()).toThrow('ENOENT');
 });

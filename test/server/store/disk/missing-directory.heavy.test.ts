@@ -158,12 +158,14 @@ describe('a store with one increment that no snapshot has yet', () => {
         files.code = undefined;
         await sim.run(sim.store.close());
         const saved = expect.stringContaining('all counts saved in the data directory data');
-        const atStop = found === 'the original' ? [] : [saved];
+        const damage = expect.stringMatching(/^counters-000001\.log has been (?:deleted|shortened)/);
+        const isOriginal = found === 'the original';
+        const atStop = isOriginal ? [] : [damage, saved];
         const next = await SimDiskStore.begin(files.crash(nothing));
         expect([next.value('n'), await next.run(next.add('n', 1, 'a key')), sim.warnings]).toEqual([
           2,
           2,
-          missingMs > 0 ? [NOT_RESCUED, saved] : atStop,
+          missingMs > 0 ? [NOT_RESCUED, ...(isOriginal ? [saved] : atStop)] : atStop,
         ]);
       },
     );

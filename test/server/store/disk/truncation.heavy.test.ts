@@ -4,6 +4,15 @@ import { HOUR_MS, pause } from '../../../../src/common/runtime/clock.ts';
 import { IdempotencyRecords } from '../../../../src/server/store/idempotency.ts';
 import { VisitTable } from '../../../../src/server/store/visit-table.ts';
 import { look } from '../../../support/store/data-directory.ts';
+import {
+  appendsOf,
+  killed,
+  range,
+  segmentsOf,
+  stopped,
+  trickle,
+  writtenTo,
+} from '../../../support/store/long-log.ts';
 import { DiskError, MemoryFiles, nothing } from '../../../support/store/memory-files.ts';
 import { orRefusal, SimDiskStore, type SimDiskStoreOptions } from '../../../support/store/sim-disk-store.ts';
 
@@ -12,8 +21,6 @@ const DAY_MS = 24 * HOUR_MS;
 const minLogBytes = 10_000;
 const limits = { windowMs: DAY_MS, onceWindowMs: DAY_MS, maxIdempotencyRecords: 100_000 };
 const options = { minLogBytes, limits };
-
-const range = (from: number, count: number): number[] => Array.from({ length: count }, (_, at) => from + at);
 
 /** A kind of id. `send` increments `jobs` once for each of the ids with these numbers. */
 interface Kind {
@@ -41,39 +48,12 @@ const KEYS: Kind = {
     ),
 };
 
-const segmentsOf = (files: MemoryFiles): string[] => files.names().filter((name) => name.endsWith('.log'));
-const sizeOf = (files: MemoryFiles): number =>
-  files.names().reduce((sum, name) => sum + (files.sizeOf(name) ?? 0), 0);
-const appendsOf = ({ operations }: MemoryFiles): number[] =>
-  operations.filter((each) => each.startsWith('append')).map((each) => Number(each.split(' ').at(-1)));
-const writtenTo = (files: MemoryFiles): number => appendsOf(files).reduce((sum, bytes) => sum + bytes, 0);
-
 /** Sends the ids with the numbers from `from` on, in a hundred steps that each leave time for a snapshot. */
 async function fill(sim: SimDiskStore, { send }: Kind, from: number, count: number): Promise<void> {
   for (let step = 0; step < 100; step++) {
     await sim.run(send(sim, range(from + (step * count) / 100, count / 100)));
     if (step % 5 === 4) await sim.pass(1000);
   }
-}
-
-/** Makes one plain increment a second, and resolves with the number of bytes that the store writes in that time. */
-async function trickle(sim: SimDiskStore, seconds: number): Promise<number> {
-  const before = writtenTo(sim.files);
-  for (let second = 0; second < seconds; second++) {
-    await sim.run(sim.add('other'));
-    await sim.pass(1000);
-  }
-  return writtenTo(sim.files) - before;
-}
-
-function killed(sim: SimDiskStore): MemoryFiles {
-  sim.end();
-  return sim.files.crash(nothing);
-}
-
-async function stopped(sim: SimDiskStore): Promise<MemoryFiles> {
-  await sim.run(sim.store.close());
-  return killed(sim);
 }
 
 describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (kind) => {
@@ -150,7 +130,7 @@ describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (ki
     const sim = await large();
     await sim.pass(DAY_MS + HOUR_MS);
     await trickle(sim, 1);
-    expect(sizeOf(sim.files)).toBeLessThan(1000);
+    expect(sim.files.usedBytes).toBeLessThan(1000);
   });
 
   test('truncates its log at a stop, so that restarts leave no segments behind', async () => {
@@ -160,7 +140,7 @@ describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (ki
       await trickle(sim, 1);
       const files = await stopped(sim);
       expect(segmentsOf(files).filter((name) => before.includes(name))).toEqual([]);
-      expect(sizeOf(files)).toBeLessThan(1.1 * DATA_BYTES);
+      expect(files.usedBytes).toBeLessThan(1.1 * DATA_BYTES);
       sim = await SimDiskStore.begin(files, options);
     }
     expect(await recounted(killed(sim))).toBe(0);
@@ -169,7 +149,7 @@ describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (ki
   test('never takes more than five times their size on the disk while they expire and are replaced', async () => {
     const sim = await SimDiskStore.begin(new MemoryFiles(), options);
     let mostBytes = 0;
-    sim.files.before = async () => void (mostBytes = Math.max(mostBytes, sizeOf(sim.files)));
+    sim.files.before = async () => void (mostBytes = Math.max(mostBytes, sim.files.usedBytes));
     // A visitor is remembered for up to 25 hours.
     const perHour = Math.floor(COUNT / 25);
     for (let hour = 0; hour < 200; hour++) {
@@ -190,7 +170,7 @@ describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (ki
     expect(kills.length).toBeGreaterThan(10);
     for (const files of kills) {
       let mostBytes = 0;
-      files.before = async () => void (mostBytes = Math.max(mostBytes, sizeOf(files)));
+      files.before = async () => void (mostBytes = Math.max(mostBytes, files.usedBytes));
       const next = await SimDiskStore.begin(files, options);
       await trickle(next, 1);
       await stopped(next);
@@ -242,11 +222,30 @@ describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (ki
       expect(await trickle(sim, 20)).toBeLessThan(20 * 1000);
     });
 
+    test('warns once that files must be left alone', async () => {
+      const sim = await large();
+      damage(sim.files, segmentsOf(sim.files));
+      await trickle(sim, 20);
+      expect(sim.warnings).toEqual([expect.stringMatching(/^counters-00000[12]\.log has been .*cleaning/)]);
+    });
+
     test('saves them all at a stop', async () => {
       const sim = await large();
       damage(sim.files, segmentsOf(sim.files));
       expect(await recounted(await stopped(sim))).toBe(0);
     });
+  });
+
+  test('warns once an hour if a cleaning job keeps deleting its oldest segment', async () => {
+    const sim = await large();
+    const clean = async (): Promise<number> => {
+      sim.files.delete(segmentsOf(sim.files)[0] ?? '');
+      await trickle(sim, 5);
+      return sim.warnings.length;
+    };
+    expect([await clean(), await clean()]).toEqual([1, 1]);
+    await sim.pass(HOUR_MS);
+    expect(await clean()).toBe(2);
   });
 
   test('does not rely on older segments that were put back after its log had been lost', async () => {
@@ -325,6 +324,19 @@ test('a store with little to copy deletes its older segments at the next snapsho
   expect(segmentsOf(sim.files)).toHaveLength(2);
   await sim.pass(HOUR_MS);
   expect(segmentsOf(sim.files)).toHaveLength(1);
+});
+
+test('a store with little to copy also warns of a deleted segment', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles(), options);
+  const increments = range(0, 900).map((n) => ({ key: `${n}`.padEnd(30, 'x'), amount: 1 }));
+  await sim.run(sim.addAll(increments));
+  await sim.pass(1000);
+  await sim.run(sim.addAll(increments));
+  await trickle(sim, 1);
+  const [oldest = ''] = segmentsOf(sim.files);
+  sim.files.delete(oldest);
+  await sim.pass(HOUR_MS);
+  expect(sim.warnings).toEqual([expect.stringContaining(`${oldest} has been deleted`)]);
 });
 
 test('a store with a single segment copies nothing at its snapshots', async () => {

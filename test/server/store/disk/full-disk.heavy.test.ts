@@ -1,0 +1,320 @@
+/** Tests a store with many visitors on a disk of a fixed size, which another program shares. */
+import { beforeAll, describe, expect, test, vi } from 'vitest';
+import { HOUR_MS } from '../../../../src/common/runtime/clock.ts';
+import { below, pick, streams } from '../../../../src/common/sim/random.ts';
+import { killed, range, segmentsOf, stopped, trickle } from '../../../support/store/long-log.ts';
+import { DiskError, MemoryFiles } from '../../../support/store/memory-files.ts';
+import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
+import { scaled } from '../../../support/suite.ts';
+
+/** This stands for 16 MiB. A segment is full at twice this size. */
+const minLogBytes = 2 ** 17;
+const options = { minLogBytes, limits: { windowMs: 24 * HOUR_MS } };
+
+const VISITORS = 100_000;
+const COPY_BYTES = 16 * VISITORS;
+const TRUNCATION_BYTES = COPY_BYTES + minLogBytes;
+/** A repair first tests the disk with 1 MiB, which here is more than the segment that it then copies. */
+const REPAIR_BYTES = 2 ** 20;
+/** The size that "Sizing" in the manual asks for. */
+const DISK_BYTES = 4 * minLogBytes + 5 * COPY_BYTES;
+
+const OLDEST = 'counters-000001.log';
+const NO_ROOM = /^the disk is nearly full/;
+
+/** Increments `jobs` once for each of these visitors. */
+const visit = (sim: SimDiskStore, from: number, count: number, id?: string) =>
+  sim.run(
+    sim.addAll(
+      range(from, count).map((n) => ({ key: 'jobs', amount: 1, once: `${n}` })),
+      id,
+    ),
+  );
+
+/** These increments take about 10 kB in the log. */
+const PLAIN = range(0, 45).map((n) => ({ key: `${n}`.padEnd(200, 'x'), amount: 1 }));
+
+/** Sends plain increments while `goesOn` is true. Resolves with false if one is refused. */
+async function addWhile(sim: SimDiskStore, goesOn: () => boolean): Promise<boolean> {
+  while (goesOn()) {
+    if (typeof (await sim.run(sim.addAll(PLAIN))) === 'string') return false;
+    await sim.pass(1);
+  }
+  return true;
+}
+
+const logBytes = (sim: SimDiskStore): number => sim.store.statistics.logBytes;
+
+/** Adds to the log until a truncation is due. Resolves with false if an increment is refused. */
+const outgrow = (sim: SimDiskStore): Promise<boolean> =>
+  addWhile(sim, () => logBytes(sim) < 3.05 * COPY_BYTES && sim.files.names().includes(OLDEST));
+
+/** Starts a server on a roomy disk, repeats all visitors, and resolves with how many count again. */
+async function recounted(files: MemoryFiles): Promise<number> {
+  files.space.totalBytes = Infinity;
+  const sim = await SimDiskStore.begin(files, options);
+  await visit(sim, 0, VISITORS);
+  sim.end();
+  return sim.value('jobs') - VISITORS;
+}
+
+/** The files of a store whose first truncation is nearly due. */
+let nearlyDue: MemoryFiles;
+
+beforeAll(async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles(), options);
+  for (let from = 0; from < VISITORS; from += 1000) await visit(sim, from, 1000);
+  await addWhile(sim, () => logBytes(sim) < 2.98 * COPY_BYTES);
+  await sim.pass(HOUR_MS);
+  nearlyDue = killed(sim);
+  nearlyDue.space.totalBytes = DISK_BYTES;
+});
+
+async function withFree(bytes: number): Promise<SimDiskStore> {
+  const sim = await SimDiskStore.begin(nearlyDue.clone(), options);
+  sim.files.leaveFree(bytes);
+  return sim;
+}
+
+/** Resolves with a store whose truncation is due, on a disk that has room for a repair but not for the copy. */
+async function waiting(): Promise<SimDiskStore> {
+  const sim = await withFree(0.85 * COPY_BYTES);
+  expect(await outgrow(sim)).toBe(true);
+  return sim;
+}
+
+describe('a store whose disk has no room for a copy of its visitors', () => {
+  test('keeps counting and taking snapshots, and copies nothing', async () => {
+    const sim = await waiting();
+    const { snapshots } = sim.store.statistics;
+    expect(await trickle(sim, 60)).toBeLessThan(0.05 * COPY_BYTES);
+    expect([sim.value('other'), sim.failures]).toEqual([60, []]);
+    expect(sim.store.statistics.snapshots).toBeGreaterThan(snapshots);
+    expect(await recounted(killed(sim))).toBe(0);
+  });
+
+  test('warns once an hour how much room it needs, and that the files of the log must stay', async () => {
+    const sim = await waiting();
+    await trickle(sim, 60);
+    expect(sim.warnings).toEqual([expect.stringMatching(/until 2 MB are free.* not delete the \.log files/)]);
+    await sim.pass(HOUR_MS);
+    await trickle(sim, 60);
+    expect(sim.warnings).toEqual([expect.stringMatching(NO_ROOM), expect.stringMatching(NO_ROOM)]);
+  });
+
+  test('does not ask for the room, start a segment or take a snapshot at every commit', async () => {
+    const sim = await waiting();
+    const { mock } = vi.spyOn(sim.files, 'freeBytes');
+    const [segments, { snapshots }] = [segmentsOf(sim.files), sim.store.statistics];
+    for (let commit = 0; commit < 500; commit++) {
+      await sim.run(sim.add('other'));
+      await sim.pass(20);
+    }
+    expect(mock.calls.length).toBeLessThanOrEqual(3);
+    expect(segmentsOf(sim.files).length).toBeLessThanOrEqual(segments.length + 1);
+    expect(sim.store.statistics.snapshots).toBeLessThanOrEqual(snapshots + 1);
+  });
+
+  test('truncates its log within seconds of getting the room, although its next snapshot is far off', async () => {
+    const sim = await waiting();
+    // With 50 kB of counters, snapshots are over a minute apart.
+    await sim.run(sim.addAll(range(0, 250).map((n) => ({ key: `${n}`.padEnd(200, 'y'), amount: 1 }))));
+    await sim.pass(60_000);
+    sim.files.leaveFree(0.85 * COPY_BYTES);
+    await trickle(sim, 1);
+    sim.files.leaveFree(TRUNCATION_BYTES + 10_000);
+    await trickle(sim, 7);
+    expect(logBytes(sim)).toBeLessThan(1.1 * COPY_BYTES);
+    expect(await recounted(killed(sim))).toBe(0);
+  });
+
+  test('keeps its segments at a stop, writes its snapshot, and starts again', async () => {
+    const sim = await waiting();
+    const [segments, bytes] = [segmentsOf(sim.files), sim.files.usedBytes];
+    await sim.run(sim.add('last'));
+    const files = await stopped(sim);
+    expect(sim.failures).toEqual([]);
+    expect(segmentsOf(files)).toEqual(expect.arrayContaining(segments));
+    expect(files.usedBytes).toBeLessThan(bytes + 2000);
+    expect(files.contents()['counters.json']).toContain('"last"');
+    expect(await recounted(files)).toBe(0);
+  });
+
+  test('truncates its log at a stop that follows at once when it has got the room', async () => {
+    const sim = await waiting();
+    sim.files.leaveFree(DISK_BYTES);
+    expect((await stopped(sim)).usedBytes).toBeLessThan(1.1 * COPY_BYTES);
+  });
+
+  test('counts again after an outage once there is room for a repair, and does not take that room', async () => {
+    const sim = await waiting();
+    await addWhile(sim, () => true);
+    expect(await sim.run(sim.add('other'))).toBe('no_space');
+    sim.files.leaveFree(REPAIR_BYTES);
+    await sim.pass(2000);
+    await trickle(sim, 60);
+    expect(sim.value('other')).toBe(60);
+    expect(sim.files.freeBytes()).toBeGreaterThan(0.9 * REPAIR_BYTES);
+  });
+});
+
+describe('a truncation', () => {
+  test.each([
+    { visitors: VISITORS, bytes: COPY_BYTES + minLogBytes },
+    { visitors: 1000, bytes: 2 * 16_000 },
+  ])(
+    'of $visitors visitors begins with $bytes bytes free, and not with fewer',
+    async ({ visitors, bytes }) => {
+      const sim = await SimDiskStore.begin(new MemoryFiles(), options);
+      await visit(sim, 0, visitors);
+      const files = killed(sim);
+      const beginsWith = async (freeBytes: number): Promise<boolean> => {
+        const next = await SimDiskStore.begin(files.clone(), options);
+        next.files.freeBytes = () => freeBytes;
+        return !(await stopped(next)).names().includes(OLDEST);
+      };
+      expect([await beginsWith(bytes - 1), await beginsWith(bytes)]).toEqual([false, true]);
+    },
+  );
+
+  test('does not begin if another program takes the room during the snapshot', async () => {
+    const sim = await withFree(DISK_BYTES);
+    sim.files.before = async (operation) => {
+      if (operation.startsWith('rename counters.json.tmp')) sim.files.leaveFree(COPY_BYTES / 2);
+    };
+    expect(await outgrow(sim)).toBe(true);
+    await trickle(sim, 10);
+    expect([sim.failures, sim.warnings]).toEqual([[], [expect.stringMatching(NO_ROOM)]]);
+  });
+
+  test.each<[string, () => number]>([
+    ['reports no room at all, as it does for root on reserved blocks', () => 0],
+    [
+      'cannot tell its room',
+      () => {
+        throw new DiskError('ENOSYS');
+      },
+    ],
+  ])('is tried if the file system %s', async (_, freeBytes) => {
+    const sim = await withFree(DISK_BYTES);
+    sim.files.freeBytes = freeBytes;
+    await outgrow(sim);
+    await sim.pass(1000);
+    expect(logBytes(sim)).toBeLessThan(1.1 * COPY_BYTES);
+    expect(sim.warnings).toEqual([]);
+  });
+});
+
+/** Deletes the log, waits until the store has noticed, and puts the same files back with one bit changed. */
+async function putBackChanged(sim: SimDiskStore): Promise<void> {
+  const { files } = sim;
+  const inodes = segmentsOf(files).map((name) => [name, files.directory.at(name)] as const);
+  for (const [name] of inodes) files.delete(name);
+  // A rescued file would take the room.
+  files.fail('create rescuing', new DiskError('EIO'));
+  await trickle(sim, 1);
+  for (const [name, inode] of inodes) files.directory.set(name, inode);
+  files.flip(OLDEST, 80_000);
+}
+
+describe.each<[string, (sim: SimDiskStore) => unknown]>([
+  ['is missing', ({ files }) => files.delete(OLDEST)],
+  ['is shortened', ({ files }) => files.put(OLDEST, files.bytes(OLDEST).subarray(0, -1))],
+  ['has been put back', putBackChanged],
+])('if an older segment %s, a store that is waiting for room', (_, damage) => {
+  /** The disk has room for the copy, but not for the margin. */
+  async function damaged(): Promise<SimDiskStore> {
+    const sim = await waiting();
+    await damage(sim);
+    sim.files.leaveFree(COPY_BYTES + minLogBytes / 2);
+    return sim;
+  }
+
+  test('saves its visitors at its next snapshot', async () => {
+    const sim = await damaged();
+    await trickle(sim, 60);
+    expect(await recounted(killed(sim))).toBe(0);
+  });
+
+  test('saves its visitors at a stop', async () => {
+    expect(await recounted(await stopped(await damaged()))).toBe(0);
+  });
+
+  test('reports a failure, and does not say that the counts are saved, if the copy does not fit at a stop', async () => {
+    const sim = await damaged();
+    sim.files.leaveFree(COPY_BYTES / 2);
+    await stopped(sim);
+    expect(sim.failures).toContainEqual(expect.objectContaining({ code: 'ENOSPC' }));
+    expect(sim.warnings.join()).not.toContain('counts saved');
+  });
+});
+
+/** Frees the room for a repair, unless there is more. If the log itself has filled the disk, the disk is enlarged. */
+function makeRoom(files: MemoryFiles): void {
+  files.space.totalBytes = Math.max(files.space.totalBytes, files.usedBytes + REPAIR_BYTES);
+  files.leaveFree(Math.max(files.freeBytes(), REPAIR_BYTES));
+}
+
+test.each(range(Number(process.env['FUZZ_SEED'] ?? 1), scaled(40, 6)))(
+  'while another program fills and frees the disk, stops and kills lose no count and no id, and the room for a repair is enough to count again (seed %i)',
+  async (seed) => {
+    const random = streams(seed)('operator');
+    let sim = await withFree(pick(random, [0.2, 0.8, 1.05]) * COPY_BYTES);
+    let visitors = VISITORS;
+    /** The requests with new visitors. Each has an idempotency key, and also increments `keyed`, which shows a lost key. */
+    const requests: (() => Promise<unknown>)[] = [];
+
+    async function restart(files: MemoryFiles): Promise<void> {
+      makeRoom(files);
+      sim = await SimDiskStore.begin(files, options);
+    }
+
+    /** Sends new visitors. If the disk is full, repeats them once there is room for a repair. */
+    async function count(): Promise<void> {
+      const [from, id] = [visitors, `request-${visitors}`];
+      const visits = range(from, 100).map((n) => ({ key: 'jobs', amount: 1, once: `${n}` }));
+      const send = () => sim.run(sim.addAll([...visits, { key: 'keyed', amount: 1 }], id));
+      visitors += visits.length;
+      requests.push(send);
+      if (typeof (await send()) !== 'string') return;
+      makeRoom(sim.files);
+      await sim.pass(2000);
+      expect(await send()).toBeInstanceOf(Array);
+      const failures = sim.failures.length;
+      await trickle(sim, 40);
+      expect(sim.failures).toHaveLength(failures);
+    }
+
+    const steps: (() => unknown)[] = [
+      () => sim.files.leaveFree(pick(random, [0, 0.01, 0.3, 0.9, 1.05, 1.2]) * COPY_BYTES),
+      () => {
+        let batches = below(random, 150);
+        return addWhile(sim, () => batches-- > 0);
+      },
+      () => sim.pass(below(random, 40_000)),
+      async () => restart(await stopped(sim)),
+      // The power fails at some step of a stop, which can be in the middle of its truncation.
+      async () => {
+        let left = below(random, 60);
+        sim.files.before = () => (left-- > 0 ? Promise.resolve() : new Promise(() => {}));
+        void sim.store.close();
+        await sim.pass(1);
+        sim.end();
+        await restart(sim.files.crash((bound) => below(random, bound)));
+      },
+      () => restart(killed(sim)),
+    ];
+    for (let step = 0; step < 15; step++) {
+      await pick(random, [...steps, ...steps.slice(0, 2)])();
+      await count();
+      expect([sim.value('jobs'), sim.value('keyed')]).toEqual([visitors, requests.length]);
+    }
+
+    const files = killed(sim);
+    files.space.totalBytes = Infinity;
+    sim = await SimDiskStore.begin(files, options);
+    for (const send of requests) await send();
+    await visit(sim, 0, visitors);
+    expect([sim.value('jobs'), sim.value('keyed')]).toEqual([visitors, requests.length]);
+  },
+);
