@@ -3,7 +3,6 @@
  * Also tests what a simulated crash can leave behind.
  */
 import { execFileSync } from 'node:child_process';
-import { execFileSync } from 'node:child_process';
 import { mkdir, rmdir, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,7 +1,8 @@
 /** Tests a store with many visitors on a disk of a fixed size, which another program shares. */
 import { beforeAll, describe, expect, test, vi } from 'vitest';
-import { HOUR_MS } from '../../../../src/common/runtime/clock.ts';
+import { HOUR_MS, within } from '../../../../src/common/runtime/clock.ts';
 import { below, pick, streams } from '../../../../src/common/sim/random.ts';
+import { VirtualClock } from '../../../../src/common/sim/virtual-clock.ts';
 import { killed, range, segmentsOf, stopped, trickle } from '../../../support/store/long-log.ts';
 import { DiskError, MemoryFiles } from '../../../support/store/memory-files.ts';
 import { SimDiskStore } from '../../../support/store/sim-disk-store.ts';
@@ -14,8 +15,8 @@ const options = { minLogBytes, limits: { windowMs: 24 * HOUR_MS } };
 const VISITORS = 100_000;
 const COPY_BYTES = 16 * VISITORS;
 const TRUNCATION_BYTES = COPY_BYTES + minLogBytes;
-/** A repair first tests the disk with 1 MiB, which here is more than the segment that it then copies. */
-const REPAIR_BYTES = 2 ** 20;
+/** A start or a repair copies the newest segment, which can be nearly full before it gets a record of about 1 MiB. */
+const REPAIR_BYTES = 2 * minLogBytes + 1_150_000;
 /** The size that "Sizing" in the manual asks for. */
 const DISK_BYTES = 4 * minLogBytes + 5 * COPY_BYTES;
 
@@ -110,6 +111,7 @@ describe('a store whose disk has no room for a copy of its visitors', () => {
       await sim.run(sim.add('other'));
       await sim.pass(20);
     }
+    expect(sim.value('other')).toBe(500);
     expect(mock.calls.length).toBeLessThanOrEqual(3);
     expect(segmentsOf(sim.files).length).toBeLessThanOrEqual(segments.length + 1);
     expect(sim.store.statistics.snapshots).toBeLessThanOrEqual(snapshots + 1);
@@ -205,16 +207,14 @@ describe('a truncation', () => {
   });
 });
 
-/** Deletes the log, waits until the store has noticed, and puts the same files back with one bit changed. */
+/** Takes the directory away until a snapshot has noticed that, and puts it back with one bit changed. */
 async function putBackChanged(sim: SimDiskStore): Promise<void> {
-  const { files } = sim;
-  const inodes = segmentsOf(files).map((name) => [name, files.directory.at(name)] as const);
-  for (const [name] of inodes) files.delete(name);
-  // A rescued file would take the room.
-  files.fail('create rescuing', new DiskError('EIO'));
-  await trickle(sim, 1);
-  for (const [name, inode] of inodes) files.directory.set(name, inode);
-  files.flip(OLDEST, 80_000);
+  await sim.run(sim.add('other'));
+  const list = vi.spyOn(sim.files, 'list').mockRejectedValue(new DiskError('ENOENT'));
+  await sim.pass(60_000);
+  expect(sim.store.failure?.message).toContain('missing');
+  list.mockRestore();
+  sim.files.flip(OLDEST, 80_000);
 }
 
 describe.each<[string, (sim: SimDiskStore) => unknown]>([
@@ -249,6 +249,16 @@ describe.each<[string, (sim: SimDiskStore) => unknown]>([
   });
 });
 
+test('a stop replaces the only segment if it has just been put back, although the disk reports too little room', async () => {
+  const sim = await SimDiskStore.begin(new MemoryFiles(), options);
+  await visit(sim, 0, 1000);
+  await putBackChanged(sim);
+  sim.files.freeBytes = () => 1;
+  const next = await SimDiskStore.begin(await stopped(sim), options);
+  await visit(next, 0, 1000);
+  expect(next.value('jobs')).toBe(1000);
+});
+
 /** Frees the room for a repair, unless there is more. If the log itself has filled the disk, the disk is enlarged. */
 function makeRoom(files: MemoryFiles): void {
   files.space.totalBytes = Math.max(files.space.totalBytes, files.usedBytes + REPAIR_BYTES);
@@ -266,7 +276,11 @@ test.each(range(Number(process.env['FUZZ_SEED'] ?? 1), scaled(40, 6)))(
 
     async function restart(files: MemoryFiles): Promise<void> {
       makeRoom(files);
-      sim = await SimDiskStore.begin(files, options);
+      const clock = new VirtualClock();
+      const opening = SimDiskStore.open(files, { ...options, clock });
+      sim = await clock.run(
+        within(clock, 1000, opening, () => expect.unreachable('the start waits for room')),
+      );
     }
 
     /** Sends new visitors. If the disk is full, repeats them once there is room for a repair. */
