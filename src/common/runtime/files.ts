@@ -20,7 +20,7 @@ export interface Files {
   sizeOf(name: string): number | undefined;
   /**
    * Returns the number of bytes that the directory's file system reports as free. Throws if the system cannot tell. The
-   * figure can be too high, as under a quota, or too low, as for root, who may also use the reserved blocks.
+   * figure can be too high, as under a quota, or too low, as with compression.
    */
   freeBytes(): number;
   /** Opens a file at its end, creating it if it does not exist. */

@@ -52,7 +52,7 @@ export class Snapshotter {
   /** Whether there are changes that `counters.json` may not include yet. */
   #behind: boolean;
   /**
-   * Whether counters have changed since the last log rotation. If so, a last snapshot is due, to truncate the log.
+   * Whether counters have changed since the last log rotation. If so, a last snapshot is due, which can truncate the log.
    */
   #hasLogged = false;
   #timer: Timer | undefined;

@@ -3,7 +3,7 @@
  *
  * Apart from lock.ts, the disk store does all its I/O through this interface, so tests can substitute a simulated disk.
  */
-import { constants, createReadStream, fdatasync, statfsSync, statSync, write } from 'node:fs';
+import { constants, createReadStream, fdatasync, statfsSync, type StatsFs, statSync, write } from 'node:fs';
 import { mkdir, open, readFile, readdir, rename, rm, stat } from 'node:fs/promises';
 import * as paths from 'node:path';
 import { type AppendFile, type Files, orClose } from '../../../common/runtime/files.ts';
@@ -31,10 +31,7 @@ export async function openDirectory(relative: string): Promise<Files> {
         return undefinedIfAbsent(error);
       }
     },
-    freeBytes() {
-      const { bavail, bsize } = statfsSync(path);
-      return bavail * bsize;
-    },
+    freeBytes: () => usableBytes(statfsSync(path), process.geteuid?.()),
     async open(name) {
       await checkFile(at(name));
       return openFile(at(name));
@@ -46,6 +43,20 @@ export async function openDirectory(relative: string): Promise<Files> {
     },
     syncDirectory: () => syncPath(path),
   };
+}
+
+/** The type that Linux reports for ext2, ext3 and ext4. */
+const EXT4 = 0xef53;
+
+/**
+ * Returns how much a user can still write to a file system. ext4 reserves blocks for root, which only `bfree` includes.
+ * Elsewhere, as on btrfs, `bfree` can include much that nobody can use for data.
+ */
+export function usableBytes(
+  { type, bsize, bfree, bavail }: Pick<StatsFs, 'type' | 'bsize' | 'bfree' | 'bavail'>,
+  userId: number | undefined,
+): number {
+  return bsize * (type === EXT4 && userId === 0 ? bfree : bavail);
 }
 
 /** Rejects if a path exists but is not a file: reading a pipe, for example, would wait for ever. */

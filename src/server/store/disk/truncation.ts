@@ -70,8 +70,8 @@ export class Truncation {
   }
 
   /**
-   * Whether the log should be truncated now, without waiting for the next snapshot. Every commit calls this. A server
-   * that lacks room keeps asking here, because its next snapshot can be hours away.
+   * Whether the log should be truncated now, without waiting for the next snapshot. Every commit calls this. After a
+   * lack of room, it asks the file system again every `ROOM_INTERVAL_MS`, because the next snapshot can be hours away.
    */
   isUrgent(snapshotBytes: number): boolean {
     if (this.#options.clock.nowMs() - this.#lackedRoomMs < ROOM_INTERVAL_MS) return false;
@@ -198,7 +198,8 @@ export class Truncation {
 
 /**
  * Returns false only if the file system reports some free space, but less than `bytes`. A report of none proves nothing,
- * because root can still write to the reserved blocks of ext4. On a disk that is really full, an attempt wastes nothing.
+ * because some file systems always report that, and root may still have reserved blocks, as in a container's own file
+ * system. On a disk that is really full, an attempt wastes nothing.
  */
 function mayHaveRoom(files: Files, bytes: number): boolean {
   try {

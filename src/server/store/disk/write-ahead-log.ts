@@ -215,7 +215,7 @@ export class WriteAheadLog {
   #failure: Error | undefined = new Error('the log is not open');
   /** Set when the directory is found missing or replaced. Unlike `#failure`, this leaves `#file` open and intact. */
   #directoryError: DirectoryError | undefined;
-  /** The segments before this number may have been put back after the directory was missing or replaced, unverified. */
+  /** The segments before this number have not been verified since the directory was last missing or replaced. */
   #putBackBefore = 0;
   #fullAtBytes: number;
 

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { Files } from '../../../../src/common/runtime/files.ts';
-import { openDirectory } from '../../../../src/server/store/disk/system-files.ts';
+import { openDirectory, usableBytes } from '../../../../src/server/store/disk/system-files.ts';
 import {
   type Choose,
   DiskError,
@@ -237,12 +237,21 @@ test('a simulated disk of a fixed size only takes what another program leaves fr
   expect(files.freeBytes()).toBe(5);
 });
 
-test('a real directory reports the free space that df shows, and throws once it is gone', async () => {
+test('a real directory reports its free space in bytes, and throws once it is gone', async () => {
   const path = join(temporary, 'space');
   const files = await openDirectory(path);
-  const [, kibibytes] = /(\d+) +\d+%/.exec(execFileSync('df', ['-Pk', path], { encoding: 'utf8' })) ?? [];
-  // Other programs write to the same disk in the meantime.
-  expect(files.freeBytes() / 1024 / Number(kibibytes)).toSatisfy((ratio) => ratio > 0.5 && ratio < 2);
+  const report = execFileSync('df', ['-Pk', path], { encoding: 'utf8' });
+  const [, size, available] = /(\d+) +\d+ +(\d+) +\d+%/.exec(report) ?? [];
+  // Other programs write to the same disk in the meantime, and root can have more room than df shows.
+  expect(files.freeBytes() / 1024).toSatisfy((free) => free > Number(available) / 2 && free <= Number(size));
   await rmdir(path);
   expect(() => files.freeBytes()).toThrow('ENOENT');
+});
+
+test('reserved blocks only count as free space for root on ext4', () => {
+  const ext4 = { type: 0xef53, bsize: 1000, bfree: 50, bavail: 20 };
+  const btrfs = { ...ext4, type: 0x9123683e };
+  expect([usableBytes(ext4, 0), usableBytes(ext4, 1000), usableBytes(btrfs, 0)]).toEqual([
+    50_000, 20_000, 20_000,
+  ]);
 });
