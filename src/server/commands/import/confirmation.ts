@@ -1,9 +1,10 @@
 /**
  * Obtains the confirmation that an import needs before it writes, because an import cannot be undone.
  *
- * The confirmation is a typed "y", or `--yes`. Nobody reads the preview of a script, so `--yes` alone does not accept a
- * warning that a count may be too large. A script needs the same flags if there is nothing to write. Otherwise a nightly job
- * would pass its first trial, right after an import by hand, and fail as soon as a count has grown.
+ * The confirmation is a typed "y", or `--yes`. Nobody reads the preview of a script, so `--yes` alone accepts neither the
+ * sum of several rows of a key, nor a warning that a count may be too large. `--sum-rows` accepts the sum, and `--force`
+ * accepts both. A script needs the same flags if there is nothing to write. Otherwise a nightly job would pass its first
+ * trial, right after an import by hand, and fail as soon as a count has grown.
  */
 import { openSync } from 'node:fs';
 import { stdin, stdout } from 'node:process';
@@ -20,6 +21,8 @@ interface Preview {
   readonly hasChanges: boolean;
   /** Whether the preview has a warning that a count may be too large. */
   readonly mayOvercount: boolean;
+  /** Whether the preview shows a sum of rows that no flag has accepted. */
+  readonly needsSumRows: boolean;
 }
 
 /**
@@ -27,11 +30,11 @@ interface Preview {
  */
 export async function confirm(
   path: string,
-  { hasChanges, mayOvercount }: Preview,
+  { hasChanges, mayOvercount, needsSumRows }: Preview,
   { yes, force }: ConfirmationOptions,
 ): Promise<void> {
   const needsForce = mayOvercount && !force;
-  if (yes && !needsForce) return;
+  if (yes && !needsSumRows && !needsForce) return;
 
   const keyboard = yes ? undefined : keyboardOf(path);
   if (keyboard !== undefined) {
@@ -42,9 +45,16 @@ export async function confirm(
     }
     throw new Error('nothing was imported');
   }
+  const yesIfMissing = yes ? '' : '--yes ';
+  // This refusal comes first, because the next one suggests --force, which would accept the sum without a word about it.
+  if (needsSumRows) {
+    throw new Error(
+      `a key has several rows: if each row counts something else, such as another day or country, add ${yesIfMissing}--sum-rows. If they are running totals, keep only the latest row of each key. Nothing was imported`,
+    );
+  }
   if (needsForce) {
     throw new Error(
-      `a count may be too large: correct the file as the warnings say. If its counts are right, add ${yes ? '' : '--yes '}--force. Nothing was imported`,
+      `a count may be too large: correct the file as the warnings say. If its counts are right, add ${yesIfMissing}--force. Nothing was imported`,
     );
   }
   throw new Error(

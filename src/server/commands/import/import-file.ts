@@ -19,6 +19,7 @@ import type { RemoteServer } from '../../http/remote-server.ts';
 import { confirm } from './confirmation.ts';
 import { type Counts, countsOf } from './counts/counts.ts';
 import { MARKS } from './counts/numbers.ts';
+import { equationOf, type Sum } from './counts/sums.ts';
 import { BadFile, shown, some } from './counts/table.ts';
 import { readBytes, STDIN, textOf } from './counts/text.ts';
 import { type Change, type Plan, planImport } from './import-plan.ts';
@@ -62,10 +63,14 @@ export const fileFlags = {
     'the part of a JSON file that has the counts, such as data.Counter, or . for the top level',
     String,
   ),
+  sumRows: toggle(
+    '--sum-rows',
+    'let a script sum the rows of a key, because each counts something else, such as another day',
+  ),
   sumTotals: toggle('--sum-totals', 'add up the inner numbers of JSON such as {"tea": {"a": 1, "b": 2}}'),
   force: toggle(
     '--force',
-    'import a row labeled as a total, or totals that the server already has; with --yes, accept warnings that a count may be too large',
+    'import a row labeled as a total, or totals that the server already has; with --yes, accept sums of rows and warnings that a count may be too large',
   ),
 };
 
@@ -99,13 +104,17 @@ export async function importFile(path: string, server: RemoteServer, options: Fi
   for (const line of [`${printable(name)}: ${format}`, ...columns]) say(line);
   const plan = await planned(counts, server, options).catch(refuse);
   describe(counts, plan);
+  describeSum(counts.largestSumOfTotals, 'inner number');
+  describeSum(counts.largestSumOfRows, 'row');
+  const needsSumRows = counts.largestSumOfRows !== undefined && !options.sumRows && !options.force;
+  if (needsSumRows) say('  To sum these rows, a script needs --sum-rows.');
   const overcountWarnings = [...counts.overcountWarnings, ...plan.overcountWarnings];
   if (overcountWarnings.length > 0) say('a count may be too large:');
   for (const warning of overcountWarnings) say(`  warning: ${warning}`);
   if (options.dryRun) return say(`would add ${summaryOf(plan)}`);
   const hasChanges = plan.changes.length > 0;
   if (hasChanges) say(`would add ${summaryOf(plan)}`);
-  await confirm(path, { hasChanges, mayOvercount: overcountWarnings.length > 0 }, options);
+  await confirm(path, { hasChanges, mayOvercount: overcountWarnings.length > 0, needsSumRows }, options);
   await write(plan, server);
   say(`added ${summaryOf(plan)}`);
 }
@@ -167,6 +176,14 @@ function describe(counts: Counts, plan: Plan): void {
   if (changes.length > EXAMPLES) say(`  and ${changes.length - EXAMPLES} more`);
   for (const remark of counts.remarks) say(remark);
   for (const warning of plan.warnings) say(`warning: ${warning}`);
+}
+
+/** `noun` says what the terms of the sum are in the file. */
+function describeSum(sum: Sum | undefined, noun: string): void {
+  if (sum === undefined) return;
+  say(`the ${noun}s of a key are summed, such as the ${some(sum.terms.length, noun)} of ${shown(sum.name)}:`);
+  say(`  ${equationOf(sum)}`);
+  say('  That is too much if they are running totals, or if they overlap.');
 }
 
 function largestOf(changes: readonly Change[]): Change[] {

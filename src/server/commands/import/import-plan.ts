@@ -40,7 +40,7 @@ export interface Plan {
   readonly same: number;
   /** The number of counters that already have more than the file's count from this source. They stay as they are. */
   readonly larger: number;
-  /** Warnings that the server may already have the file's counts, so that the import would double them. */
+  /** Warnings that the import would double counts, because the server may have them already, or a new row may be a total. */
   readonly overcountWarnings: readonly string[];
   /** All other warnings. */
   readonly warnings: readonly string[];
@@ -112,7 +112,10 @@ export async function planImport(file: Counts, list: List, options: SourceOption
   const comparison = await compare(file, countersAround(keys, list), totalName);
   const { values, hiddenSums, earlierTotals, unchanged, imports } = comparison;
   const own = imports.get(totalName);
-  const overcountWarnings = checkSource(file, keys.length, comparison, own, options);
+  const overcountWarnings = [
+    ...totalWarning(file, comparison),
+    ...checkSource(file, keys.length, comparison, own, options),
+  ];
   const [same, larger] = [own?.same ?? 0, own?.shrunk ?? 0];
   const warnings = [...shrunkWarning(larger, source), ...lowerBoundWarning(hiddenSums.size)];
 
@@ -250,10 +253,17 @@ function checkSource(
   ];
 }
 
+/** Returns the warning about the file's `possibleTotal`, unless the source already has that counter. */
+function totalWarning({ possibleTotal }: Counts, { unchanged, earlierTotals }: Comparison): string[] {
+  if (possibleTotal === undefined) return [];
+  const { key, warning } = possibleTotal;
+  return unchanged.has(key) || earlierTotals.has(key) ? [] : [warning];
+}
+
 function shrunkWarning(shrunk: number, source: string): string[] {
   if (shrunk === 0) return [];
   return [
-    `the file has a smaller count than before for ${shrunk} of the keys from the source ${source}, and --update never lowers a count. If the file covers another period or part instead of newer totals, it needs a new --source`,
+    `the file has a smaller count than before for ${shrunk} of the keys from the source ${source}, and --update never lowers a count. The earlier import may have been too high: see 'Repair an import that was too high' in docs/recipes.md. A new --source would add the whole file, which is only right for another period or part. Periods must not overlap, as nightly exports of "the last 30 days" do`,
   ];
 }
 
@@ -267,7 +277,7 @@ function lowerBoundWarning(keys: number): string[] {
 function secondFileRefusal(earlier: readonly EarlierImport[], isLikeExport: boolean): BadFile {
   const caution = isLikeExport ? ` Note that ${LIKE_OWN_EXPORT}: if it is, do not import it.` : '';
   return new BadFile(
-    `some of the file's keys have counts from an earlier import.${caution} Say whether the file has newer totals or covers another period, with the flags above`,
+    `some of the file's keys have counts from an earlier import.${caution} Say whether the file has newer totals or covers another period that does not overlap, with the flags above`,
     undefined,
     choicesFor(earlier, 'add --source NAME, with a new name'),
   );

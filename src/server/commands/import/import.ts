@@ -30,8 +30,9 @@ ${helpOf(common, HELP_COLUMN)}
 With --url, import adds the counts in a CSV or JSON file of up to ${MAX_FILE_MIB} MiB to a running server. It finds the columns of
 keys and counts, or tells you which flags choose them, and it sums rows that have the same key. It checks the whole file
 before it writes anything; docs/moving.md lists the reasons for a refusal. Counters only grow, so an import cannot be
-undone. Import shows what it will do, and only writes after a confirmation: a typed "y" in a terminal, or --yes. If it
-warns that a count may be too large, --yes also needs --force. Repeating an import counts nothing twice.
+undone. Import shows what it will do, and only writes after a confirmation: a typed "y" in a terminal, or --yes. If a key
+has several rows, --yes also needs --sum-rows. If import warns that a count may be too large, --yes also needs --force.
+Repeating an import counts nothing twice.
 
 ${helpOf(forFile, HELP_COLUMN)}
 

@@ -47,10 +47,10 @@ test('--dry-run shows the changes without making them, and importing the same co
   await server.increment('v/a', 2);
   const file = 'path,count\n/a,5\n/a,1\n/b,7\n/c,0\n';
   expect((await importing(server, file, '--prefix', 'v', '--dry-run')).stdout).toMatch(
-    /3 keys\nunchanged: 1 key with a count of 0\n {2}"v\/b": 0 -> 7\n {2}"v\/a": 2 -> 8\nwould add 13 to 2 counters/,
+    /3 keys\nunchanged: 1 key with a count of 0\n {2}"v\/b": 0 -> 7\n {2}"v\/a": 2 -> 8\n.*\n {2}5 \+ 1 = 6\n(?: {2}.*\n)+would add 13 to 2 counters/,
   );
   expect(await valuesOf(server)).toEqual({ 'v/a': 2 });
-  expect((await importing(server, file, '--prefix', 'v')).status).toBe(0);
+  expect((await importing(server, file, '--prefix', 'v', '--sum-rows')).status).toBe(0);
   await server.increment('v/b');
   expect(await importing(server, '{"v/b": 7, "v/a": 6}')).toMatchObject({
     status: 0,

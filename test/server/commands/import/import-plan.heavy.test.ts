@@ -11,8 +11,9 @@ import { historyOf, valuesAfter } from './honest-files.ts';
 import { isListedRefusal } from './refusals.ts';
 
 class Server {
-  /** The warnings of the latest successful import that it may double counts. */
+  /** The warnings of the latest successful import that a count may be too large. */
   warnings: readonly string[] = [];
+  otherWarnings: readonly string[] = [];
   readonly #counters = new Map<string, Map<string, number>>();
 
   constructor(counters: Record<string, Record<string, number>> = {}) {
@@ -32,8 +33,10 @@ class Server {
     }
     try {
       const all = { source: undefined, update: false, force: false, ...options };
-      const { changes, totalName, overcountWarnings } = await planImport(countsOf(file, all), list, all);
-      this.warnings = overcountWarnings;
+      const counts = countsOf(file, all);
+      const { changes, totalName, overcountWarnings, warnings } = await planImport(counts, list, all);
+      this.warnings = [...counts.overcountWarnings, ...overcountWarnings];
+      this.otherWarnings = warnings;
       for (const { key, total } of changes) this.#set(key, totalName, total);
       return '';
     } catch (error) {
@@ -94,6 +97,59 @@ describe('a second file with keys that were imported before', () => {
   test('a second file with imported keys is refused with a suggestion of --update for each source that has imported one of its keys', async () => {
     const refusal = await new Server(counters).import('tea,141\nfog,11\n');
     expect(refusal.match(/(?<=--source )\w+(?= --update)/g)).toEqual(['blog', 'shop']);
+  });
+});
+
+test('the warning about smaller counts says that the earlier import may be too high, and that a new source must not overlap it', async () => {
+  const server = new Server({ tea: { 'blog~imported': 120 } });
+  await server.import('tea,90\n', { source: 'blog', update: true });
+  expect(server.otherWarnings).toEqual([
+    expect.stringMatching(/earlier import may have been too high.*new --source.*must not overlap/),
+  ]);
+});
+
+describe('a row that equals the sum of all other rows', () => {
+  const counters = {
+    home: { 'blog~imported': 8 },
+    'views/index.html': { 'blog~imported': 8 },
+    '/tea': { 'blog~imported': 1 },
+    Total: { 'blog~imported': 8 },
+    tea: { 'blog~imported': 1 },
+    shop: { 'shop~imported': 8, 'node-1': 1 },
+  };
+  const PATHS: ReadOptions = { paths: true, prefix: 'views' };
+
+  async function warningsOn(file: string, options?: ReadOptions): Promise<readonly string[]> {
+    const server = new Server(counters);
+    expect(await server.import(file, { source: 'blog', update: true, ...options })).toBe('');
+    return server.warnings;
+  }
+
+  test.each<[string, string, ReadOptions?]>([
+    ['has grown', 'home,10\ntea,6\nfog,4'],
+    ['is the same', 'home,8\ntea,6\nfog,2'],
+    ['has shrunk', 'home,7\ntea,6\nfog,1'],
+    ['has a second row of 0', 'home,10\nhome,0\ntea,6\nfog,4'],
+    ['is under the key that --paths and --prefix make', '/,10\n/tea/,6\n/fog/,4', PATHS],
+  ])('is not suspected if the source already has its counter, and the count %s', async (_, file, options) => {
+    expect(await warningsOn(file, options)).toEqual([]);
+  });
+
+  test.each<[string, string, ReadOptions?]>([
+    ['its counter is new', 'site,10\ntea,6\nfog,4'],
+    ['only increments and another source have its counter', 'shop,10\ntea,6\nfog,4'],
+    ['its counter has other rows', 'page,month,views\ntea,2026-01,6\ntea,2026-02,4\ntea,2026-03,10'],
+    ['--paths gives another row the same counter', '/,10\n/index.html,6\n/fog/,4', PATHS],
+    ['it is labeled as a total, although the source has its counter', '{"Total": 10, "tea": 6, "fog": 4}'],
+    ['it is not a path among paths, although the source has its counter', 'home,10\n/tea,6\n/fog,4'],
+  ])('is suspected if %s', async (_, file, options) => {
+    expect(await warningsOn(file, options)).toEqual([expect.stringContaining('equals the sum of all other')]);
+  });
+
+  test('does not hide the warning about another row if the source already has its counter', async () => {
+    expect(await warningsOn('home,10\ntea,6\ntea Total,4')).toEqual([
+      expect.stringContaining('"tea Total" in line 3 is labeled like a total'),
+    ]);
   });
 });
 

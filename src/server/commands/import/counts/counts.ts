@@ -11,7 +11,8 @@ import { CountReader, type Mark } from './numbers.ts';
 import { keyOfPath, looksLikePath } from './paths.ts';
 import { type KeyOptions, KeyRemarks } from './key-remarks.ts';
 import { SharedKeys } from './shared-keys.ts';
-import { Subtotals, TotalRows } from './total-rows.ts';
+import { largerSum, type Sum } from './sums.ts';
+import { type PossibleTotal, Subtotals, TotalRows } from './total-rows.ts';
 import { BadFile, type Cell, firstRows, shown, type Table } from './table.ts';
 
 export interface ReadOptions extends JsonOptions, KeyOptions {
@@ -36,12 +37,18 @@ export interface Counts {
    * empty for other files, and when `--prefix` makes the keys differ from the exported keys.
    */
   readonly exportedTotals: ReadonlyMap<string, ReadonlyMap<string, number>>;
-  /** Lines for the user about the file's format, the parts that are not read, the chosen columns, and summed dates. */
+  /** Lines for the user about the file's format, the parts that are not read, and the chosen columns. */
   readonly reading: readonly string[];
   /** Lines for the user about other possible problems in the file. Most of them begin with "warning:". */
   readonly remarks: readonly string[];
   /** The warnings that a count may be too large, such as for a row of totals. `--yes` alone does not accept them. */
   readonly overcountWarnings: readonly string[];
+  /** One more such warning, which only the comparison with the server can confirm. */
+  readonly possibleTotal?: PossibleTotal | undefined;
+  /** The largest sum of rows that have the same key, as the file writes it. If there is one, a script needs `--sum-rows`. */
+  readonly largestSumOfRows?: Sum | undefined;
+  /** The largest sum of the inner numbers that `--sum-totals` adds up. */
+  readonly largestSumOfTotals?: Sum | undefined;
 }
 
 /**
@@ -75,7 +82,8 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   const keylessRows = new KeylessRows(options.thousands, table.mayHaveDecimalComma);
   let rows = 0;
   let skipped = 0;
-  for (const { line, cells } of table.rows()) {
+  let largestSumOfTotals: Sum | undefined;
+  for (const { line, cells, terms } of table.rows()) {
     const name = cells[columns.key] ?? '';
     const cell = columns.count === undefined ? 1 : (cells[columns.count] ?? '');
     if (name === '' || cell === '') {
@@ -109,6 +117,9 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     byKey.set(key, sum);
     rows++;
     if (earlier !== undefined) sharedKeys.addRepeat(String(name));
+    if (terms !== undefined && columns.count !== undefined) {
+      largestSumOfTotals = largerSum(largestSumOfTotals, String(name), terms);
+    }
     // With --paths, rows that are written differently can have the same key.
     if (earlier === undefined || options.paths) keyRemarks.add(String(name), key);
     encodedKeys?.add(String(name), key);
@@ -122,7 +133,7 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     kind,
     warnings,
     overcountWarnings: ofSharedKeys,
-    ofRunningTotals,
+    largestSum: largestSumOfRows,
   } = sharedKeys.check({
     isOneCounter: byKey.size === 1,
     isKeyChosen: options.keyColumn !== undefined,
@@ -136,13 +147,13 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     ...(encodedKeys?.lines() ?? []),
   ];
   const overcountWarnings = [...labeled, ...ofSharedKeys];
+  let possibleTotal: PossibleTotal | undefined;
   if (columns.count !== undefined) {
     if (overcountWarnings.length === 0 && kind !== 'history')
       overcountWarnings.push(...subtotals.warningsOnSums(byKey));
-    overcountWarnings.push(
-      ...ofRunningTotals,
-      ...totalRows.check(table, options.force ?? false, kind === undefined ? undefined : byKey),
-    );
+    const totals = totalRows.check(table, options.force ?? false, byKey, kind !== undefined);
+    overcountWarnings.push(...totals.warnings);
+    possibleTotal = totals.possibleTotal;
   } else if (table.names.length > 1) {
     remarks.push('warning: every row counts as one visit, including any rows of bots or events');
   }
@@ -150,9 +161,21 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
   if (table.missingFlag !== undefined) {
     throw new BadFile(`the counts are in a nested part of the file: add ${table.missingFlag}`);
   }
-  const reading = [format, ...unread, ...readingOf(table, columns), ...sharedKeys.linesOnDates()];
+  const reading = [format, ...unread, ...readingOf(table, columns)];
   const exportedTotals = options.prefix ? new Map() : exportedTotalsOf(table);
-  return { byKey, rows, skipped, isExport, exportedTotals, reading, remarks, overcountWarnings };
+  return {
+    byKey,
+    rows,
+    skipped,
+    isExport,
+    exportedTotals,
+    reading,
+    remarks,
+    overcountWarnings,
+    possibleTotal,
+    largestSumOfRows,
+    largestSumOfTotals,
+  };
 }
 
 /** Keeps only the totals with a `~` in their names: those of random replica ids and of imports. */

@@ -1,6 +1,6 @@
 /**
- * Recognizes the rows of a history, such as an export with one row for each page and day. Summing such rows is what the
- * user wants, unless they are running totals (see running-totals.ts).
+ * Recognizes the rows of a history, such as an export with one row for each page and day. Such rows are about the same
+ * thing, so they are no sign of a wrong column of keys, or of a subtotal.
  */
 import { isCalendarName, isCountedFromZero, isIdName } from './column-names.ts';
 import { type Column, isDate } from './columns.ts';
@@ -31,16 +31,6 @@ export class History {
   periodOf(row: readonly Cell[]): string {
     const dated = this.#columns.filter(({ index, formOf }) => formOf(textOf(row[index])) !== '');
     return dated.map(({ index }) => textOf(row[index])).join('\t');
-  }
-
-  /** Returns the cells that are neither dates nor numbers as one text, such as the country in a breakdown. */
-  labelsOf(row: readonly Cell[]): string {
-    let labels = '';
-    for (const { index, formOf } of this.#columns) {
-      const text = textOf(row[index]);
-      if (formOf(text) === '' && !isMeasure(text)) labels += `\t${text}`;
-    }
-    return labels;
   }
 
   /**

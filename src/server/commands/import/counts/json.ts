@@ -520,7 +520,7 @@ function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
       for (const member of members) yield* totalsIn(member.name, member);
     },
   };
-  if (sumTotals) return totals;
+  if (sumTotals) return { ...totals, rows: () => rowsWithTerms(members) };
   if (!members.every(isNumbers) || countColumn !== undefined) return rowsTable(members, true, options);
   if (all.some(isReplicaId)) return totals;
   // Inner names with slashes are probably the keys themselves, as in `{"counts": {"/tea": 5}}`.
@@ -540,6 +540,16 @@ function objectTable(object: Branch, options: JsonOptions): Rows | undefined {
         .flatMap(({ name, json }) => (isBranch(json) ? `  ${shown(name)}: ${outlineOf(json)}` : [])),
     ],
   );
+}
+
+/** Yields the rows that `--sum-totals` reads. A lower bound is not a term, because it is not added to the totals. */
+function* rowsWithTerms(members: readonly Member[]): Generator<Row, void, void> {
+  for (const member of members) {
+    const terms = innerOf(member)
+      .filter(({ name }) => name !== LOWER_BOUND)
+      .map(({ json }) => Number(json));
+    yield { line: member.line, cells: [member.name, valueOfTotals(member)], terms };
+  }
 }
 
 /**

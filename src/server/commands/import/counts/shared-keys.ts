@@ -1,22 +1,20 @@
 /**
  * Checks the rows that share a key, whose counts import adds up.
  *
- * Adding them up is usually correct, for example when a file has one row for each page and day. It is a mistake if
- * import has chosen the wrong column for the keys, such as the titles of posts when two posts have the same title.
+ * Adding them up is correct if a file has one row for each page and day, for example. It is a mistake if some rows are
+ * subtotals or copies, or if import has chosen the wrong column for the keys, such as the titles of posts when two posts
+ * have the same title.
  */
 import { isIdName, isPeriodName, isPlainKeyName } from './column-names.ts';
 import { type Column, type Columns, columnsOf, argumentFor, isDate, isUsed, labelOf } from './columns.ts';
 import { History } from './history.ts';
 import type { CountReader } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
-import { RunningTotals } from './running-totals.ts';
+import { RowSums, type Sum } from './sums.ts';
 import { BadFile, type Cell, MAX_LISTED, shown, someOf, type Table } from './table.ts';
 
 /** The number of columns that the warning names. */
 const MAX_NAMED_COLUMNS = 4;
-
-const SUMMED_ACROSS_DATES =
-  'the rows of a key are summed across dates, so each row must have the count of its own period alone';
 
 /** The columns in which rows with the same key differ, and the first key that has such rows. */
 interface Differences {
@@ -28,8 +26,6 @@ interface Differences {
   readonly subtotal: string | undefined;
   /** The line of the first row with the key and date of an earlier row, as happens when overlapping exports are joined. */
   readonly copyLine: number | undefined;
-  /** The warning that the rows look like running totals, if they do. */
-  readonly ofRunningTotals: readonly string[];
 }
 
 interface Findings {
@@ -41,11 +37,11 @@ interface Findings {
   readonly warnings: readonly string[];
   /** The warnings that some rows repeat the counts of other rows. */
   readonly overcountWarnings: readonly string[];
-  /** The warning about running totals, which is kept apart because it does not rule out subtotals. */
-  readonly ofRunningTotals: readonly string[];
+  /** The largest sum of rows that have the same key, as the file writes it. */
+  readonly largestSum?: Sum | undefined;
 }
 
-const NOTHING: Findings = { kind: undefined, warnings: [], overcountWarnings: [], ofRunningTotals: [] };
+const NOTHING: Findings = { kind: undefined, warnings: [], overcountWarnings: [] };
 
 export class SharedKeys {
   readonly #table: Table;
@@ -75,10 +71,14 @@ export class SharedKeys {
     const all = columnsOf(this.#table);
     const key = all[this.#chosen.key];
     const others = this.#othersAmong(all);
-    const differences = others.length === 0 ? undefined : this.#differencesIn(others);
-    if (key === undefined || differences === undefined) return NOTHING;
+    // A plain list of visits has neither cells to compare nor counts to sum, so it is not read again.
+    if (others.length === 0 && this.#chosen.count === undefined) return NOTHING;
+    const sums = new RowSums();
+    const differences = this.#differencesIn(others, sums);
+    const largestSum = sums.largest();
+    if (key === undefined || differences === undefined) return { ...NOTHING, largestSum };
 
-    const { example, columns, suspect, subtotal, copyLine, ofRunningTotals } = differences;
+    const { example, columns, suspect, subtotal, copyLine } = differences;
     const candidates = keyCandidatesAmong(columns);
     if (isOneCounter && !isKeyChosen && !namesOnePage(example, key) && candidates.length > 0) {
       throw oneCounterRefusal(example, key, candidates, all);
@@ -86,7 +86,7 @@ export class SharedKeys {
     if (suspect === undefined) {
       const overlap = `line ${copyLine} has the same key and date as an earlier row, and both are summed. If the file joins exports that overlap, remove the repeated rows`;
       const overcountWarnings = copyLine === undefined ? [] : [overlap];
-      return { kind: 'history', warnings: [], overcountWarnings, ofRunningTotals };
+      return { kind: 'history', warnings: [], overcountWarnings, largestSum };
     }
     const labels = columns.slice(0, MAX_NAMED_COLUMNS).map(({ name, index }) => labelOf(name, index));
     const differing = `${labels.length === 1 ? 'column' : 'columns'} ${labels.join(', ')}`;
@@ -95,23 +95,7 @@ export class SharedKeys {
     ];
     const remedy = 'If such rows are subtotals, remove them, or the keys count twice';
     const overcountWarnings = subtotal === undefined ? [] : [`${subtotal}. ${remedy}`];
-    return { kind: 'breakdown', warnings, overcountWarnings, ofRunningTotals };
-  }
-
-  /**
-   * Returns a line for the preview if counts are summed and the file has several dates. No rule can recognize every file
-   * whose periods overlap, such as one with the views of the last 14 days for each day, so the user has to check that.
-   */
-  linesOnDates(): string[] {
-    if (this.#repeated.size === 0 || this.#chosen.count === undefined) return [];
-    const history = new History(this.#othersAmong(columnsOf(this.#table)));
-    const periods = new Set<string>();
-    for (const { cells } of this.#table.rows()) {
-      const period = history.periodOf(cells);
-      if (period !== '') periods.add(period);
-      if (periods.size > 1) return [SUMMED_ACROSS_DATES];
-    }
-    return [];
+    return { kind: 'breakdown', warnings, overcountWarnings, largestSum };
   }
 
   /** Returns the columns that hold neither the keys nor the counts. */
@@ -123,11 +107,10 @@ export class SharedKeys {
   /**
    * Reads the rows again, and compares each row that has a repeated key with the first row that has that key. It also
    * compares the row with the first row for the same key and date, because two posts with one title can each have a
-   * history. The same pass looks for running totals, because reading a large file takes seconds.
+   * history. The same pass adds the counts of those rows to `sums`, because reading a large file takes seconds.
    */
-  #differencesIn(others: readonly Column[]): Differences | undefined {
+  #differencesIn(others: readonly Column[], sums: RowSums): Differences | undefined {
     const history = new History(others);
-    const runningTotals = new RunningTotals();
     const firstOfKey = new Map<string, readonly Cell[]>();
     // This map can get an entry for every row, so it holds the other cells as one text, which needs far less memory.
     const firstOfPeriod = new Map<string, string>();
@@ -139,12 +122,10 @@ export class SharedKeys {
     for (const { cells, line } of this.#table.rows()) {
       const name = String(cells[this.#chosen.key] ?? '');
       if (!this.#repeated.has(name)) continue;
-      const dates = history.periodOf(cells);
       const count = this.#countCellOf(cells);
-      if (dates !== '' && count !== '') {
-        runningTotals.add([name, history.labelsOf(cells)].join('\n'), dates, this.#reader.read(count, line));
-      }
-      const period = [name, dates].join('\n');
+      if (count !== '') sums.add(name, this.#reader.read(count, line));
+      if (others.length === 0) continue;
+      const period = [name, history.periodOf(cells)].join('\n');
       const rest = others.map(({ index }) => cells[index] ?? '').join('\t');
       const earlierRest = firstOfPeriod.get(period);
       if (earlierRest === undefined) firstOfPeriod.set(period, rest);
@@ -168,7 +149,7 @@ export class SharedKeys {
     }
     if (example === undefined) return undefined;
     const columns = others.filter((column) => differing.has(column));
-    return { example, suspect, subtotal, copyLine, columns, ofRunningTotals: runningTotals.warnings() };
+    return { example, suspect, subtotal, copyLine, columns };
   }
 
   /** Returns '' with `--count-rows`, and for a row that `--skip-empty` has left out. */

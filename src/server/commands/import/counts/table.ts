@@ -71,6 +71,8 @@ export interface Row {
    * as ''.
    */
   readonly cells: readonly Cell[];
+  /** With `--sum-totals`, the inner numbers that are added up to give the row's count. */
+  readonly terms?: readonly number[];
 }
 
 export type Cell = string | number;

@@ -16,6 +16,22 @@ export interface CountedRow {
   readonly line: number;
 }
 
+/**
+ * A row that is only suspected because it equals the sum of all other rows, and that is its counter's only row above 0.
+ * On a small site, the most popular page often does that by chance, so the warning only applies if the source does not
+ * have the counter yet.
+ */
+export interface PossibleTotal {
+  readonly key: string;
+  readonly warning: string;
+}
+
+interface Findings {
+  /** The warnings about rows that may be totals, apart from `possibleTotal`. */
+  readonly warnings: readonly string[];
+  readonly possibleTotal: PossibleTotal | undefined;
+}
+
 /** The labels of a row of totals, which docs/moving.md lists. In a key, more words may follow a label of the first kind. */
 const OPEN_LABELS = '(?:grand |sub)?totals?|итого|всего';
 const OTHER_LABELS = 'totale|totaal|sum|summe|insgesamt|gesamt(?:summe|ergebnis)?|[合总總総][计計]|[합총]계';
@@ -69,10 +85,15 @@ export class TotalRows {
   /**
    * Throws a BadFile if a row of a report is labeled as a total and no other row has a larger count, unless `force` is
    * set. The count does not have to be the exact sum, because a report can omit rows or count a visitor of two pages
-   * once. Otherwise returns warnings about rows that may be totals. If the file is a history or a breakdown,
-   * `byKey` has the sum of each key's rows.
+   * once. Otherwise returns the rows that may be totals. `byKey` has the sum of each counter's rows, and `isGrouped` says
+   * whether the file is a history or a breakdown.
    */
-  check({ isReport, isExport }: Table, force: boolean, byKey?: ReadonlyMap<string, number>): string[] {
+  check(
+    { isReport, isExport }: Table,
+    force: boolean,
+    byKey: ReadonlyMap<string, number>,
+    isGrouped: boolean,
+  ): Findings {
     const total = this.#largestTotal;
     const isLargest = this.#largestOtherCount > 0 && (total?.count ?? 0) >= this.#largestOtherCount;
     if (total !== undefined && isLargest && isReport && !force) throw this.#refusal(total);
@@ -86,18 +107,22 @@ export class TotalRows {
     }
     const [labeled] = this.#labeled;
     if (labeled !== undefined && !isExport) suspects.set(labeled, 'is labeled like a total');
+    let possibleTotal: PossibleTotal | undefined;
     const largest = this.#largest;
     if (largest !== undefined && this.#rowsAboveZero > 2 && 2 * largest.count === this.#sum) {
+      const reason = 'equals the sum of all other rows';
+      const ofKey = byKey.get(largest.key);
+      const isOnlyRow = ofKey === largest.count;
       // In a history or a breakdown, a grand total has a key of its own, and a subtotal covers one key. Any other match is
       // chance.
-      const ofKey = byKey?.get(largest.key) ?? largest.count;
-      if (ofKey === largest.count || ofKey === this.#sum)
-        suspects.set(largest, 'equals the sum of all other rows');
+      const mayBeTotal = !isGrouped || isOnlyRow || ofKey === this.#sum;
+      if (isOnlyRow && !suspects.has(largest)) {
+        possibleTotal = { key: largest.key, warning: warningOn(largest, reason) };
+      } else if (mayBeTotal) {
+        suspects.set(largest, reason);
+      }
     }
-    return [...suspects].map(
-      ([{ name, line }, reason]) =>
-        `${shown(name)} in line ${line} ${reason}: if it is a total, remove it from the file`,
-    );
+    return { warnings: [...suspects].map(([row, reason]) => warningOn(row, reason)), possibleTotal };
   }
 
   #refusal(total: CountedRow): BadFile {
@@ -169,6 +194,9 @@ export class Subtotals {
     ];
   }
 }
+
+const warningOn = ({ name, line }: CountedRow, reason: string): string =>
+  `${shown(name)} in line ${line} ${reason}: if it is a total, remove it from the file`;
 
 const larger = (known: CountedRow | undefined, row: CountedRow): CountedRow =>
   known === undefined || row.count > known.count ? row : known;

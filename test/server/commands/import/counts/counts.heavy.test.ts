@@ -7,6 +7,7 @@ import { BadFile } from '../../../../../src/server/commands/import/counts/table.
 import { textOf } from '../../../../../src/server/commands/import/counts/text.ts';
 import { exportText } from '../../../../../src/server/commands/export.ts';
 import type { NamedCounter } from '../../../../../src/server/store/store.ts';
+import { overcountWarningsOf } from './overcount-warnings.ts';
 import { isListedRefusal } from '../refusals.ts';
 
 /**
@@ -241,14 +242,12 @@ test.each([
 );
 
 /** Returns all remarks and warnings about a file. */
-function remarksOn(file: string, options?: ReadOptions): string {
-  const { remarks, overcountWarnings } = countsOf(file, options);
-  return [...remarks, ...overcountWarnings].join('\n');
-}
+const remarksOn = (file: string, options?: ReadOptions): string =>
+  [...countsOf(file, options).remarks, ...overcountWarningsOf(countsOf(file, options))].join('\n');
 
 /** Returns the warnings that `--yes` alone does not accept. */
 const overcountsIn = (file: string, options?: ReadOptions): string =>
-  countsOf(file, options).overcountWarnings.join('\n');
+  overcountWarningsOf(countsOf(file, options)).join('\n');
 
 describe('a row that may hold the total of other rows', () => {
   test.each([
@@ -588,7 +587,7 @@ describe.each([
     const counts = countsOf(String(file), { ...PATHS, ...options });
     const rows = options?.countRows ? 2 : 1;
     expect(Object.fromEntries(counts.byKey)).toEqual({ 'views/tea': 2, 'views/fog': 1 });
-    expect(counts).toMatchObject({ skipped: rows, overcountWarnings: [] });
+    expect([counts.skipped, overcountWarningsOf(counts)]).toEqual([rows, []]);
     expect(counts.remarks).toEqual([
       expect.stringMatching(new RegExp(`^warning: left out ${rows} rows? with 2 views\\b\\P{Cc}*$`, 'u')),
     ]);
@@ -635,16 +634,14 @@ test.each([
   'xn--e1afmkfd.xn--p1ai/tea',
   'node.js/intro',
 ])('with --paths, the preview says that %j may lack https://, and its key keeps the host', (name) => {
-  const { byKey, remarks, overcountWarnings } = countsOf(
-    `path,views\n(not set),4\n${name},3\n/tea,9\n`,
-    PATHS,
-  );
+  const counts = countsOf(`path,views\n(not set),4\n${name},3\n/tea,9\n`, PATHS);
+  const { byKey, remarks } = counts;
   expect([...byKey.keys()]).toEqual(['views/(not set)', `views/${name.replace(/\/$/, '')}`, 'views/tea']);
   expect(remarks).toEqual([
     expect.stringContaining('"(not set)" is neither a path nor a URL'),
     expect.stringMatching(`^warning: "${name}" .*put https:// before`),
   ]);
-  expect(overcountWarnings).toEqual([]);
+  expect(overcountWarningsOf(counts)).toEqual([]);
 });
 
 test.each(['about.html', 'blog/tea.html', 'v1.2/intro', '/node.js/intro', 'https://www.blog.example/tea'])(

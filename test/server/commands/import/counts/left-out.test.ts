@@ -1,12 +1,13 @@
 /** Tests that `import` warns about counts that it leaves out or joins, without stopping a script. */
 import { describe, expect, test } from 'vitest';
 import { countsOf, type ReadOptions } from '../../../../../src/server/commands/import/counts/counts.ts';
+import { overcountWarningsOf } from './overcount-warnings.ts';
 
-/** Returns the counts and the remarks of a file, and checks that it has no warning that would stop a script. */
+/** Returns the counts and the remarks of a file, and checks that it has no warning that a count may be too large. */
 function read(file: string, options: ReadOptions): { counts: object; remarks: string } {
-  const { byKey, remarks, overcountWarnings } = countsOf(file, options);
-  expect(overcountWarnings).toEqual([]);
-  return { counts: Object.fromEntries(byKey), remarks: remarks.join('\n') };
+  const counts = countsOf(file, options);
+  expect(overcountWarningsOf(counts)).toEqual([]);
+  return { counts: Object.fromEntries(counts.byKey), remarks: counts.remarks.join('\n') };
 }
 
 describe('with --skip-empty, import', () => {
