@@ -19,7 +19,7 @@ import type { RemoteServer } from '../../http/remote-server.ts';
 import { confirm } from './confirmation.ts';
 import { type Counts, countsOf } from './counts/counts.ts';
 import { MARKS } from './counts/numbers.ts';
-import { equationOf, type Sum } from './counts/sums.ts';
+import type { Sum } from './counts/sums.ts';
 import { BadFile, shown, some } from './counts/table.ts';
 import { readBytes, STDIN, textOf } from './counts/text.ts';
 import { type Change, type Plan, planImport } from './import-plan.ts';
@@ -181,8 +181,8 @@ function describe(counts: Counts, plan: Plan): void {
 /** `noun` says what the terms of the sum are in the file. */
 function describeSum(sum: Sum | undefined, noun: string): void {
   if (sum === undefined) return;
-  say(`the ${noun}s of a key are summed, such as the ${some(sum.terms.length, noun)} of ${shown(sum.name)}:`);
-  say(`  ${equationOf(sum)}`);
+  say(`the ${noun}s of a key are summed, such as the ${some(sum.terms, noun)} of ${shown(sum.name)}:`);
+  say(`  ${sum.equation()}`);
   say('  That is too much if they are running totals, or if they overlap.');
 }
 

@@ -11,7 +11,7 @@ import { CountReader, type Mark } from './numbers.ts';
 import { keyOfPath, looksLikePath } from './paths.ts';
 import { type KeyOptions, KeyRemarks } from './key-remarks.ts';
 import { SharedKeys } from './shared-keys.ts';
-import { largerSum, type Sum } from './sums.ts';
+import { Sum } from './sums.ts';
 import { type PossibleTotal, Subtotals, TotalRows } from './total-rows.ts';
 import { BadFile, type Cell, firstRows, shown, type Table } from './table.ts';
 
@@ -118,7 +118,9 @@ export function countsOf(text: string, options: ReadOptions = {}): Counts {
     rows++;
     if (earlier !== undefined) sharedKeys.addRepeat(String(name));
     if (terms !== undefined && columns.count !== undefined) {
-      largestSumOfTotals = largerSum(largestSumOfTotals, String(name), terms);
+      const sumOfTotals = new Sum(String(name));
+      for (const term of terms) sumOfTotals.add(term);
+      if (sumOfTotals.outranks(largestSumOfTotals)) largestSumOfTotals = sumOfTotals;
     }
     // With --paths, rows that are written differently can have the same key.
     if (earlier === undefined || options.paths) keyRemarks.add(String(name), key);

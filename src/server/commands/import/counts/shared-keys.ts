@@ -10,7 +10,7 @@ import { type Column, type Columns, columnsOf, argumentFor, isDate, isUsed, labe
 import { History } from './history.ts';
 import type { CountReader } from './numbers.ts';
 import { looksLikePath } from './paths.ts';
-import { RowSums, type Sum } from './sums.ts';
+import { Sum } from './sums.ts';
 import { BadFile, type Cell, MAX_LISTED, shown, someOf, type Table } from './table.ts';
 
 /** The number of columns that the warning names. */
@@ -47,8 +47,8 @@ export class SharedKeys {
   readonly #table: Table;
   readonly #chosen: Columns;
   readonly #reader: CountReader;
-  /** Keys that occur in more than one row, as the file writes them. */
-  readonly #repeated = new Set<string>();
+  /** Keys that occur in more than one row, as the file writes them, each with the sum of its rows. */
+  readonly #repeated = new Map<string, Sum>();
 
   constructor(table: Table, chosen: Columns, reader: CountReader) {
     this.#table = table;
@@ -58,7 +58,7 @@ export class SharedKeys {
 
   /** Records that a row has the same key as an earlier row. */
   addRepeat(name: string): void {
-    this.#repeated.add(name);
+    if (!this.#repeated.has(name)) this.#repeated.set(name, new Sum(name));
   }
 
   /**
@@ -73,9 +73,9 @@ export class SharedKeys {
     const others = this.#othersAmong(all);
     // A plain list of visits has neither cells to compare nor counts to sum, so it is not read again.
     if (others.length === 0 && this.#chosen.count === undefined) return NOTHING;
-    const sums = new RowSums();
-    const differences = this.#differencesIn(others, sums);
-    const largestSum = sums.largest();
+    const differences = this.#differencesIn(others);
+    let largestSum: Sum | undefined;
+    for (const sum of this.#repeated.values()) if (sum.outranks(largestSum)) largestSum = sum;
     if (key === undefined || differences === undefined) return { ...NOTHING, largestSum };
 
     const { example, columns, suspect, subtotal, copyLine } = differences;
@@ -107,9 +107,9 @@ export class SharedKeys {
   /**
    * Reads the rows again, and compares each row that has a repeated key with the first row that has that key. It also
    * compares the row with the first row for the same key and date, because two posts with one title can each have a
-   * history. The same pass adds the counts of those rows to `sums`, because reading a large file takes seconds.
+   * history. The same pass adds each of those rows to the sum of its key, because reading a large file takes seconds.
    */
-  #differencesIn(others: readonly Column[], sums: RowSums): Differences | undefined {
+  #differencesIn(others: readonly Column[]): Differences | undefined {
     const history = new History(others);
     const firstOfKey = new Map<string, readonly Cell[]>();
     // This map can get an entry for every row, so it holds the other cells as one text, which needs far less memory.
@@ -121,9 +121,10 @@ export class SharedKeys {
     let copyLine: number | undefined;
     for (const { cells, line } of this.#table.rows()) {
       const name = String(cells[this.#chosen.key] ?? '');
-      if (!this.#repeated.has(name)) continue;
+      const sum = this.#repeated.get(name);
+      if (sum === undefined) continue;
       const count = this.#countCellOf(cells);
-      if (count !== '') sums.add(name, this.#reader.read(count, line));
+      if (count !== '') sum.add(this.#reader.read(count, line));
       if (others.length === 0) continue;
       const period = [name, history.periodOf(cells)].join('\n');
       const rest = others.map(({ index }) => cells[index] ?? '').join('\t');

@@ -1,5 +1,5 @@
 /**
- * Finds the largest sum that import makes of a key's numbers, so that the preview can show it with its terms.
+ * Describes a sum that import makes of a key's numbers, so that the preview can show it with its terms.
  *
  * A sum is right if each term counts something else, such as another day. It is too large for running totals, where 100
  * and then 130 would become 230, and for periods that overlap. The numbers cannot show which kind a file has, but its
@@ -10,46 +10,41 @@
 const MAX_WRITTEN_TERMS = 5;
 const LEADING_TERMS = 3;
 
-export interface Sum {
+/** Keeps only the terms that it may write, because a file can have half a million sums. */
+export class Sum {
   /** The key as the file has it, before `--prefix` and `--paths` are applied. */
   readonly name: string;
-  /** At least two counts, all above 0, in the order of the file. */
-  readonly terms: readonly number[];
-  readonly total: number;
-}
+  /** The first terms. Once all places are taken, each further term replaces the last one. */
+  readonly #kept = Array<number>(MAX_WRITTEN_TERMS).fill(0);
+  #terms = 0;
+  #total = 0;
 
-/** Returns the sum of `counts` if at least two of them are above 0 and it exceeds `largest`. Otherwise returns `largest`. */
-export function largerSum(
-  largest: Sum | undefined,
-  name: string,
-  counts: readonly number[],
-): Sum | undefined {
-  const terms = counts.filter((count) => count > 0);
-  const total = terms.reduce((sum, term) => sum + term, 0);
-  return terms.length > 1 && total > (largest?.total ?? 0) ? { name, terms, total } : largest;
-}
-
-/** Collects the counts of rows by their key, as the file writes it. */
-export class RowSums {
-  readonly #counts = new Map<string, number[]>();
-
-  add(name: string, count: number): void {
-    const counts = this.#counts.get(name);
-    if (counts === undefined) this.#counts.set(name, [count]);
-    else counts.push(count);
+  constructor(name: string) {
+    this.name = name;
   }
 
-  /** Returns undefined if no key has two rows with counts above 0. */
-  largest(): Sum | undefined {
-    let largest: Sum | undefined;
-    for (const [name, counts] of this.#counts) largest = largerSum(largest, name, counts);
-    return largest;
+  /** The number of terms. A count of 0 is not a term. */
+  get terms(): number {
+    return this.#terms;
   }
-}
 
-/** Returns a text such as `107 + 114 + 121 + … + 163 = 1215`. */
-export function equationOf({ terms, total }: Sum): string {
-  const written =
-    terms.length > MAX_WRITTEN_TERMS ? [...terms.slice(0, LEADING_TERMS), '…', terms.at(-1)] : terms;
-  return `${written.join(' + ')} = ${total}`;
+  add(count: number): void {
+    if (count === 0) return;
+    this.#kept[Math.min(this.#terms, MAX_WRITTEN_TERMS - 1)] = count;
+    this.#terms++;
+    this.#total += count;
+  }
+
+  /** Whether the preview shows this sum rather than `other`. It shows the largest sum that has at least two terms. */
+  outranks(other: Sum | undefined): boolean {
+    return this.#terms > 1 && (other === undefined || this.#total > other.#total);
+  }
+
+  /** Returns a text such as `107 + 114 + 121 + … + 163 = 1215`. */
+  equation(): string {
+    const kept = this.#kept.slice(0, this.#terms);
+    const isLong = this.#terms > MAX_WRITTEN_TERMS;
+    const written = isLong ? [...kept.slice(0, LEADING_TERMS), '…', kept.at(-1)] : kept;
+    return `${written.join(' + ')} = ${this.#total}`;
+  }
 }

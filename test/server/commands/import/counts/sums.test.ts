@@ -1,9 +1,9 @@
 /** Tests which sums of a file `import` shows in its preview. A sum of rows is also what makes a script need `--sum-rows`. */
 import { describe, expect, test } from 'vitest';
 import { countsOf, type ReadOptions } from '../../../../../src/server/commands/import/counts/counts.ts';
-import { equationOf, type Sum } from '../../../../../src/server/commands/import/counts/sums.ts';
+import type { Sum } from '../../../../../src/server/commands/import/counts/sums.ts';
 
-const textOf = (sum: Sum | undefined): string | undefined => sum && `${sum.name}: ${equationOf(sum)}`;
+const textOf = (sum: Sum | undefined): string | undefined => sum && `${sum.name}: ${sum.equation()}`;
 
 describe('the sum of the rows of a key', () => {
   const sumIn = (file: string, options?: ReadOptions): string | undefined =>
