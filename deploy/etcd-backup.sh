@@ -140,7 +140,13 @@ run_container() {
 
 # Creates the members' containers if they are missing, and sets `mounts` to the options that mount all their volumes.
 find_volumes() {
-  quietly compose up --no-start --no-recreate $members || fail "could not create the containers of etcd"
+  missing=
+  for member in $members; do
+    container=$(container_of "$member" --all)
+    [ -n "$container" ] || missing="$missing $member"
+  done
+  # Existing members are left out, because at Ctrl-C the older Compose stops every service that this command names.
+  [ -z "$missing" ] || quietly compose up --no-start $missing || fail "could not create the containers of etcd"
   mounts=
   for member in $members; do
     container=$(container_of "$member" --all)
@@ -189,7 +195,8 @@ find_member_with_quorum() {
   return 1
 }
 
-# Sets `source` to the container of the member with the latest state. Fails if no member answers.
+# Sets `source` to the container of the member with the latest state, and `survivor` to that member's name. Fails if no
+# member answers.
 find_survivor() {
   latest=0
   for member in $members; do
@@ -202,8 +209,7 @@ find_survivor() {
       survivor=$member
     fi
   done
-  [ "$latest" != 0 ] || return 1
-  say "etcd has no quorum. The snapshot of $survivor may lack the latest increments."
+  [ "$latest" != 0 ]
 }
 
 # Creates `unfinished` in the current folder. Only a complete file gets the name of a backup.
@@ -227,15 +233,16 @@ save_snapshot() {
       --entrypoint etcdctl "$etcd_image" snapshot save /snapshot/db &&
     run_container --rm --volumes-from "$label" --user 0 --network none --entrypoint cat "$server_image" \
       /snapshot/db > "$unfinished" &&
-    finish_file "$snapshot"
+    finish_file "$snapshot" || return
+  [ -z "$survivor" ] || say "etcd has no quorum. The snapshot of $survivor may lack the latest increments."
 }
 
 save() {
   begin_file || fail "cannot write to $PWD: run this in the folder for your backups"
   if ! find_member_with_quorum; then
+    find_survivor || fail "no member of etcd answers in the project $project: start them"
     [ "$without_quorum" = yes ] ||
-      fail "etcd has no quorum in the project $project: start its members, or add --without-quorum to save a survivor's state, which may lag"
-    find_survivor || fail "no member of etcd answers in the project $project: start its members"
+      fail "etcd has no quorum: add --without-quorum to save a survivor's state, which may lag"
   fi
   save_snapshot .db || fail "could not save a snapshot"
   echo "$snapshot"
@@ -365,7 +372,10 @@ restore() {
   # shellcheck disable=SC2046 # The output is a list.
   stop_services $(echo "$services" | grep -v '^etcd-')
   save_present_state
-  stop_services $members
+  # If the members stopped at the same time, the leader would wait several seconds for a successor.
+  for member in $members; do
+    stop_services "$member"
+  done
   replace_data
   echo 'The snapshot is restored, and all containers are stopped.'
   echo 'Run "merge" if you have a newer export, or else "start".'
@@ -417,9 +427,12 @@ read_export() {
 # Waits until the server $1 is healthy, and sets `server` to its container. The older Compose has no --wait.
 wait_for_server() {
   server=$(container_of "$1" --all)
-  say "Waiting for $1."
   attempt=1
   until docker exec "$server" node bin/g-counter-server health > "$scratch/log" 2>&1; do
+    # A snapshot that was saved during the alarm NOSPACE has that alarm too, and waiting does not end it.
+    if grep -q '"status":"etcd-full"' "$scratch/log"; then
+      fail "etcd is full: free space, as docs/etcd.md#when-something-fails describes"
+    fi
     if [ "$attempt" = "$health_attempts" ]; then
       cat "$scratch/log" >&4
       fail "$1 is not healthy: see \"docker logs $server\", and the logs of etcd"
@@ -432,6 +445,7 @@ wait_for_server() {
 # Starts etcd and one server, but not the proxy, and merges the export that read_export has copied.
 merge_export() {
   first_server=${servers%%"$newline"*}
+  say "Starting etcd and $first_server of the project $project."
   quietly compose up --detach "$first_server" || fail "could not start $first_server"
   wait_for_server "$first_server"
   # The token is read inside the container, because other users can see the arguments of a process. tr removes what
@@ -443,6 +457,7 @@ merge_export() {
 }
 
 start() {
+  echo 'Starting all containers.'
   quietly compose up --detach || fail "could not start the containers"
   for service in $servers; do
     wait_for_server "$service"
@@ -498,6 +513,7 @@ newline='
 compose_file=$(own_folder)/compose.etcd.yaml
 project=$default_project
 without_quorum=no
+survivor=
 command=
 file=
 while [ $# != 0 ]; do

@@ -100,14 +100,32 @@ test('the systemd unit allows AF_NETLINK, which the server needs to list its net
 });
 
 test.skipIf(!has('shellcheck'))(
-  `the backup script is a POSIX shell script without warnings from ShellCheck${skipped('shellcheck')}`,
+  `the backup scripts are POSIX shell scripts without warnings from ShellCheck${skipped('shellcheck')}`,
   () => {
-    expect(run('shellcheck', ['--shell=sh', '--severity=warning', 'deploy/backup.sh'])).toEqual({
+    const scripts = ['deploy/backup.sh', 'deploy/etcd-backup.sh'];
+    expect(run('shellcheck', ['--shell=sh', '--severity=warning', ...scripts])).toEqual({
       status: 0,
       said: '',
     });
   },
 );
+
+test.each([
+  ['', 'a command is missing'],
+  ['backup', 'unknown command backup'],
+  ['save --force', 'unknown option --force'],
+  ['save folder', 'save takes no file'],
+  ['save --project-name', '--project-name needs a value'],
+  ['save', 'missing.yaml does not exist'],
+  ['restore', 'restore needs the name of a file'],
+  ['restore a.db b.db', 'too many arguments'],
+  ['restore a.db --without-quorum', 'only save takes --without-quorum'],
+])('the backup script for etcd refuses the arguments "%s" with one line', (words, reason) => {
+  // Without a Compose file, the script cannot reach a developer's own containers even if it accepts the arguments.
+  const args = ['--file=missing.yaml', ...words.split(' ')];
+  const { status, said } = run('deploy/etcd-backup.sh', args);
+  expect([status, said.split('\n')]).toEqual([1, [expect.stringContaining(reason), '']]);
+});
 
 describe.skipIf(!has('systemd-analyze'))(`systemd-analyze${skipped('systemd-analyze')}`, () => {
   const unit = 'deploy/g-counter-server.service';

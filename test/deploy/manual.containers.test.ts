@@ -2,7 +2,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { CHECK, Operator, commandsUnder, installedEnv } from '../support/docs/operator.ts';
+import { CHECK, ETCD_SCRIPT, Operator, commandsUnder, installedEnv } from '../support/docs/operator.ts';
 import { copyServedBy } from '../support/docs/terminal.ts';
 import { eventually, until } from '../support/eventually.ts';
 import {
@@ -11,8 +11,8 @@ import {
   ensureBase,
   ensureEtcdImages,
   etcdObstacle,
-  hasComposePlugin,
   obstacle,
+  untilHealthy,
 } from '../support/process/containers.ts';
 import { Program, run } from '../support/process/program.ts';
 import { freeBasePort } from '../support/process/servers.ts';
@@ -22,12 +22,10 @@ const [BACK_UP] = commandsUnder('backups.md', 'Take a backup');
 const [SERVE_BACKUP, SERVE_IN_DOCKER = 'false'] = commandsUnder('backups.md', 'Check a backup');
 const [MERGE_BACKUP] = commandsUnder('backups.md', 'Merge a backup into a cluster');
 const [RESTORE_INTO, IN_DOCKER, IN_COMPOSE] = commandsUnder('backups.md', 'Restore under Docker or Compose');
-const [ETCD_FUNCTIONS, ...ETCD_STEPS] = commandsUnder('etcd.md', 'Back up and restore under Compose');
-const [SNAPSHOT = 'false', EXPORT = 'false', RESTORE_SNAPSHOT = 'false', MERGE = 'false', CONVERT = 'false'] =
-  [...ETCD_STEPS, ...commandsUnder('etcd.md', 'If your backup is an export')].map(
-    (commands) => `${ETCD_FUNCTIONS}\n${commands}`,
-  );
-const CHECK_MEMBER = `${ETCD_FUNCTIONS}\non_etcd exec -T etcd-1 etcdctl endpoint health`;
+const ETCD_STEPS = commandsUnder('etcd.md', 'Back up and restore under Compose');
+const [SNAPSHOT, CRONTAB = '', EXPORT = 'false', RESTORE_SNAPSHOT = 'false', MERGE = 'false'] = ETCD_STEPS;
+const [CONVERT] = commandsUnder('etcd.md', 'If your backup is an export');
+const ETCD_COMPOSE = 'docker compose --project-name g-counter-etcd --file deploy/compose.etcd.yaml';
 const ETCD_UP = commandsUnder('etcd.md', 'In containers').at(-1) ?? 'false';
 const PACK = commandsUnder('backups.md', 'On the old machine').at(-1) ?? 'false';
 const UNPACK = commandsUnder('backups.md', 'On the new machine').at(-1) ?? 'false';
@@ -59,7 +57,7 @@ const ON_ETCD = {
   install: commandsUnder('etcd.md', 'In containers'),
   apply: commandsUnder('etcd.md', 'Change or upgrade under Compose')[0],
   backUp: SNAPSHOT,
-  restore: `${RESTORE_SNAPSHOT} && ${ETCD_UP}`,
+  restore: `${RESTORE_SNAPSHOT} && ${ETCD_SCRIPT} start`,
 };
 
 const removals: (() => void)[] = [];
@@ -87,15 +85,13 @@ async function start(deployment: typeof DOCKER) {
     });
   /** Resolves with the name of a backup. The default is the last server, so that a restore cannot assume the first. */
   const backUp = async (url = urls.at(-1) ?? '') => {
-    // Increments only need two of etcd's three members, so the member that takes the snapshot may still be starting.
-    if (deployment === ON_ETCD) await eventually(() => operator.follow(CHECK_MEMBER));
     await operator.follow(deployment.backUp, { url, token: token() });
     return readdirSync(operator.directory).find((name) => /^(?:counters|etcd)-\d/.test(name)) ?? '';
   };
   /** Expects that a restore fails with a truncated copy of the backup, with a mistyped name, and without a name. */
   const makeMistakes = async (file: string) => {
     await operator.follow(`head -c ${statSync(join(operator.directory, file)).size - 10} ${file} > damaged`);
-    const errors = { damaged: /truncated|snapshot missing hash/, mistyped: /mistyped:/, '': /backup:/ };
+    const errors = { damaged: /truncated|is cut off/, mistyped: /mistyped:/, '': /backup:/ };
     for (const [backup, error] of Object.entries(errors)) {
       const { status, stderr } = await operator.attempt(deployment.restore, { backup });
       expect(status).not.toBe(0);
@@ -175,12 +171,6 @@ for (const deployment of [DOCKER, COMPOSE, ON_ETCD]) {
 describe.skipIf(ON_ETCD.missing !== undefined)(
   `with the manual's commands for existing data in ${titleOf(ON_ETCD)}`,
   () => {
-    /** The older Compose does not wait for the server, so the merge script can ask to be run again. */
-    const followMerge = (operator: Operator, commands: string, variables = {}) =>
-      hasComposePlugin()
-        ? operator.follow(commands, variables)
-        : eventually(() => operator.follow(commands, variables));
-
     /** Increments `likes` once for each id, and resolves with the last value. */
     async function runJobs({ operator, urls, token }: Awaited<ReturnType<typeof start>>, ...ids: string[]) {
       let value: unknown;
@@ -194,26 +184,50 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       return value;
     }
 
-    test('a restore keeps the visitors and the old data, and a mistake changes nothing', async () => {
+    /** Resolves with the id of the container of a service. */
+    const containerOf = async (operator: Operator, service: string) =>
+      (
+        await operator.list('container', '--all', '--filter', `label=com.docker.compose.service=${service}`)
+      )[0] ?? '';
+
+    /** Resolves with the folders that restores have left in the volume of etcd-1. */
+    async function keptFolders(operator: Operator) {
+      const command = `docker run --rm -u 0 --volumes-from "$member" --entrypoint find g-counter /etcd-data -maxdepth 2`;
+      const paths = await operator.follow(command, { member: await containerOf(operator, 'etcd-1') });
+      return paths.match(/(?<=\/restore-.*\/).*/g)?.toSorted() ?? [];
+    }
+
+    const undoFileIn = (output: string) => /^To undo this restore, restore (.+)$/m.exec(output)?.[1] ?? '';
+
+    test('a restore keeps the visitors, a mistake changes nothing, and an undone restore has every earlier increment', async () => {
       const started = await start(ON_ETCD);
-      const { operator, allHave, backUp, makeMistakes } = started;
+      const { operator, urls, token, allHave, backUp, makeMistakes } = started;
       await runJobs(started, 'a', 'b');
       const backup = await backUp();
       await runJobs(started, 'c');
       await makeMistakes(backup);
       await allHave(103);
-      await operator.follow(ON_ETCD.restore, { backup });
+
+      const lastIncrement = {
+        moment: 'stop',
+        event: 'gcurl -fsS -X POST "$url/counter/incr/likes?once=last"',
+      };
+      const variables = { backup, url: urls[0] ?? '', token: token() };
+      const { stdout } = await operator.attemptWith(lastIncrement, ON_ETCD.restore, variables);
       await allHave(102);
       expect(await runJobs(started, 'a', 'b', 'c')).toBe(103);
-      await runJobs(started, 'd');
-      await operator.follow(`${ETCD_FUNCTIONS}\non_etcd down && ${ETCD_UP}`);
-      await allHave(104);
+      await operator.follow(`${ETCD_COMPOSE} down`);
 
-      await operator.follow(`${ETCD_FUNCTIONS}
-        on_etcd stop && for name in etcd-1 etcd-2 etcd-3; do
-          in_volume $name 'rm -r member; mv "$1/old" member' restore-${backup} < /dev/null || exit
-        done && ${ETCD_UP}`);
-      await allHave(103);
+      const output = await operator.follow(ON_ETCD.restore, { backup: undoFileIn(stdout) });
+      await allHave(104);
+      expect(await runJobs(started, 'c', 'last', 'd')).toBe(105);
+      // The second restore has saved the present state although no container was running.
+      expect(undoFileIn(output)).not.toBe('');
+
+      expect(await keptFolders(operator)).toEqual(['new', 'new', 'old', 'old']);
+      await operator.follow(`${ETCD_SCRIPT} prune`);
+      expect(await keptFolders(operator)).toEqual([]);
+      expect(await runJobs(started, 'e')).toBe(106);
     });
 
     test('a merge after a restore brings back the later counts, and a damaged export does not start the proxy', async () => {
@@ -223,16 +237,32 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       const backup = await backUp();
       await add(50);
       await operator.follow(EXPORT);
+      expect(await operator.list('container')).not.toContain(await containerOf(operator, 'proxy'));
+      expect(await operator.attempt(RESTORE_SNAPSHOT, { backup: 'counters-later.json' })).toMatchObject({
+        status: 1,
+        stderr: expect.stringMatching(/^.*counters-later.json is an export.*\n$/),
+      });
       await operator.follow(RESTORE_SNAPSHOT, { backup });
       const whole = operator.read('counters-later.json');
       operator.write('counters-later.json', whole.slice(0, -10));
-      expect((await operator.attempt(MERGE)).stderr).toContain('SyntaxError');
+      expect((await operator.attempt(MERGE)).stderr).toMatch(/^.*is cut off.*\n$/);
       expect(await operator.list('container')).toEqual([]);
       operator.write('counters-later.json', whole);
-      await followMerge(operator, MERGE);
+      await operator.attemptWith({ moment: 'merge /dev/stdin', event: 'exit 1' }, MERGE);
+      expect(await operator.list('container')).not.toContain(await containerOf(operator, 'proxy'));
+      await operator.follow(MERGE);
       expect(await runJobs(started, 'a')).toBe(151);
       await add(7);
-      await followMerge(operator, MERGE);
+      await operator.follow(MERGE);
+      await allHave(158);
+
+      // Neither a refused export nor a failed one leaves the proxy stopped, or a file behind.
+      expect((await operator.attempt(EXPORT)).stderr).toContain('counters-later.json exists');
+      expect(operator.read('counters-later.json')).toBe(whole);
+      const failure = { moment: 'export --store', event: 'exit 1' };
+      const { stderr } = await operator.attemptWith(failure, `rm counters-later.json && ${EXPORT}`);
+      expect(stderr).toContain('could not export');
+      expect(readdirSync(operator.directory).join()).not.toMatch(/counters-later|unfinished/);
       await allHave(158);
     });
 
@@ -242,41 +272,120 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       await operator.loseMachine();
       await operator.follow(ETCD_UP);
       await add(7);
-      await followMerge(operator, MERGE);
+      await operator.follow(MERGE);
       await allHave(107);
-      const output = await followMerge(operator, CONVERT, { backup: 'counters-later.json' });
+      const output = await operator.follow(CONVERT, { backup: 'counters-later.json' });
       expect(await operator.list('volume')).toHaveLength(3);
-      await operator.follow(ON_ETCD.restore, { backup: /^backup=(.+)/m.exec(output)?.[1] ?? '' });
+      await operator.follow(ON_ETCD.restore, { backup: output.trim() });
       await allHave(100);
     });
 
-    test('an export is not turned into a snapshot in volumes that the real project shares', async () => {
+    test('an export is not turned into a snapshot in volumes or folders that the real project shares', async () => {
       const operator = new Operator(await freeBasePort(3));
       onTestFinished(() => operator.cleanUp());
+      await operator.follow(ON_ETCD.install[0]);
+      operator.write('export.json', '{}');
       const file = 'deploy/compose.etcd.yaml';
-      operator.write(file, operator.read(file).replace(/^volumes:\n {2}etcd-1:/m, '$& { name: restored }'));
-      const { status, stdout } = await operator.attempt(CONVERT);
-      expect([status, stdout.trim()]).toEqual([1, 'name: restored']);
+      const original = operator.read(file);
+      const edits = {
+        'a name of its own': original.replace(/^volumes:\n {2}etcd-1:/m, '$& { name: restored }'),
+        'data in folders': original.replace('etcd-1:/etcd-data', './secrets:/etcd-data'),
+      };
+      for (const [reason, edited] of Object.entries(edits)) {
+        operator.write(file, edited);
+        const { status, stderr } = await operator.attempt(CONVERT, { backup: 'export.json' });
+        expect([status, stderr]).toEqual([1, expect.stringContaining(reason)]);
+        expect(await operator.list('volume')).toEqual([]);
+      }
     });
 
-    test('after an interrupted or failed restore, etcd does not start without data, and a repeat is exact', async () => {
+    test('Ctrl-C stops a restore and leaves the old counts in service, even if the current step ignores it', async () => {
+      const { operator, add, allHave, backUp } = await start(ON_ETCD);
+      const backup = await backUp();
+      await add(50);
+      for (const moment of ['snapshot restore', 'snapshot save']) {
+        const ctrlC = { moment, event: "trap '' INT; kill -INT 0" };
+        const { stdout, stderr } = await operator.attemptWith(ctrlC, RESTORE_SNAPSHOT, { backup });
+        expect(stderr).toContain('interrupted');
+        expect(stdout).not.toContain('is restored');
+        await allHave(150);
+        expect(await keptFolders(operator)).toEqual([]);
+        expect(await operator.list('container', '--all')).toHaveLength(6);
+      }
+    });
+
+    test('after a failed restore, etcd does not start without data, the old data cannot be pruned, and a repeat is exact', async () => {
       const { operator, add, allHave, backUp } = await start(ON_ETCD);
       const backup = await backUp();
       const expectThatNoMemberStarts = async () => {
         for (const name of ['etcd-1', 'etcd-2', 'etcd-3']) {
-          const { status, stderr } = await operator.attempt(`${ETCD_FUNCTIONS}\non_etcd run --rm -T ${name}`);
+          const { status, stderr } = await operator.attempt(`${ETCD_COMPOSE} run --rm -T ${name}`);
           expect([status, stderr]).toEqual([1, expect.stringContaining('/etcd-data/member')]);
         }
       };
       await add(50);
-      await operator.attempt(RESTORE_SNAPSHOT.replace('rm member', 'exit 1; $&'), { backup });
+      const script = operator.read(ETCD_SCRIPT);
+      operator.write(ETCD_SCRIPT, script.replace('rm "$member/member"', 'exit 1'));
+      expect((await operator.attempt(RESTORE_SNAPSHOT, { backup })).stderr).toContain('Repeat it');
+      operator.write(ETCD_SCRIPT, script);
+      expect(await operator.list('container')).toEqual([]);
       await expectThatNoMemberStarts();
-      await operator.follow(`cp ${backup} renamed\n${ON_ETCD.restore}`, { backup: 'renamed' });
+      expect((await operator.attempt(`${ETCD_SCRIPT} prune`)).status).toBe(1);
+      expect(await keptFolders(operator)).toContain('old');
+      const { stderr } = await operator.attempt(ON_ETCD.restore, { backup });
+      expect(stderr).toContain('The present state could not be saved');
       await allHave(100);
 
       await operator.loseMachine();
       await operator.attempt(`head -c 4096 ${backup} > damaged\n${RESTORE_SNAPSHOT}`, { backup: 'damaged' });
       await expectThatNoMemberStarts();
+    });
+
+    test("the crontab's line saves a private file through a symbolic link, and prints only its name, also during an alarm", async () => {
+      const { operator } = await start(ON_ETCD);
+      const alarm = `fetch('http://etcd-1:2379/v3/maintenance/alarm', {
+        method: 'POST',
+        body: '{"action":"ACTIVATE","memberID":"1","alarm":"NOSPACE"}',
+      }).then((response) => process.exit(response.ok ? 0 : 1))`;
+      const server = await containerOf(operator, 'server-1');
+      await eventually(() => docker('exec', server, 'node', '-e', alarm));
+      await operator.follow(`mkdir backups links && ln -s ../${ETCD_SCRIPT} links/etcd-backup.sh`);
+      const job = CRONTAB.replace('0 3 * * * ', '')
+        .replace('/path/to/backups', 'backups')
+        .replace('/path/to/deploy', '../links')
+        .replace(' > /dev/null', '');
+      const { status, stdout, stderr } = await operator.attempt(job);
+      const [name = '', ...others] = readdirSync(join(operator.directory, 'backups'));
+      expect([status, stdout, stderr, others]).toEqual([0, `${name}\n`, '', []]);
+      expect(statSync(join(operator.directory, 'backups', name)).mode & 0o777).toBe(0o600);
+      expect((await operator.attempt(`${ETCD_SCRIPT} start`)).stderr).toContain('etcd is full');
+    });
+
+    test('a backup passes over a member that lags, needs an option without a quorum, and repairs a lost volume', async () => {
+      const { operator, first, add, allHave } = await start(ON_ETCD);
+      const lagging = await containerOf(operator, 'etcd-1');
+      const lost = await containerOf(operator, 'etcd-2');
+      // Increments only need two members, so etcd-1 may still be starting.
+      await untilHealthy(lagging);
+      const [network = ''] = await operator.list('network');
+      await docker('network', 'disconnect', network, lagging);
+      await first.add('counted-without-etcd-1', 1, 'later');
+      await add(50);
+      const name = await eventually(() => operator.follow(SNAPSHOT));
+      expect(operator.read(name.trim())).toContain('counted-without-etcd-1');
+
+      await docker('rm', '--force', lost);
+      const volumes = await operator.list('volume');
+      await docker('volume', 'rm', volumes.find((each) => each.endsWith('etcd-2')) ?? '');
+      expect(await operator.attempt(SNAPSHOT)).toMatchObject({
+        status: 1,
+        stdout: '',
+        stderr: expect.stringContaining('--without-quorum'),
+      });
+      const backup = (await operator.follow(`${SNAPSHOT} --without-quorum`)).trim();
+      await operator.follow(`docker rm --force ${lagging} && ${ON_ETCD.restore}`, { backup });
+      await allHave(150);
+      await untilHealthy(await containerOf(operator, 'etcd-2'));
     });
   },
 );

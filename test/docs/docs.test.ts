@@ -68,7 +68,7 @@ test('each relative link in the docs points to an existing file or heading', () 
 
 test('each page and section of the manual that src/ or deploy/ refers to exists', () => {
   const paths = [...filesBelow('src'), ...filesBelow('deploy')].filter((path) =>
-    /\.(?:ts|yaml|html)$/.test(path),
+    /\.(?:ts|yaml|html|sh)$/.test(path),
   );
   const links = paths.flatMap((path) => read(path).match(/\bdocs\/[\w-]+\.md(?:#[\w-]+)?/g) ?? []);
   expect(links).toContain('docs/server-reference.md#alerts');

@@ -5,7 +5,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
 import { ETCD_IMAGES, docker, hasComposePlugin } from '../process/containers.ts';
 import { run, temporaryDirectory } from '../process/program.ts';
@@ -40,6 +40,7 @@ export function installedEnv(): NodeJS.ProcessEnv {
 /** Matches `counter` and `g-counter` at the start of a name in Docker, but not in the names of files or programs. */
 const DOCKER_NAME = /(?<![\w/.-])(?:g-)?counter(?![\w/.]|-server)/g;
 const COMPOSE_FILES = ['deploy/compose.yaml', 'deploy/compose.etcd.yaml'];
+export const ETCD_SCRIPT = 'deploy/etcd-backup.sh';
 
 export class Operator {
   readonly directory = temporaryDirectory();
@@ -57,7 +58,9 @@ export class Operator {
       built.map((name) => `dist/${name}`),
     ];
     for (const path of paths.flat()) cpSync(path, join(this.directory, path), { recursive: true });
-    for (const path of COMPOSE_FILES) this.write(path, this.#renamed(readFileSync(path, 'utf8')));
+    for (const path of [...COMPOSE_FILES, ETCD_SCRIPT])
+      this.write(path, this.#renamed(readFileSync(path, 'utf8')));
+    chmodSync(join(this.directory, ETCD_SCRIPT), statSync(ETCD_SCRIPT).mode);
   }
 
   read(path: string): string {
@@ -69,7 +72,7 @@ export class Operator {
   }
 
   /** Runs commands with these shell variables. As in a terminal, a failed line does not keep the next from running. */
-  attempt(commands: string, variables: Readonly<Record<string, string>> = {}) {
+  attempt(commands: string, variables: Readonly<Record<string, string>> = {}, isGroup = false) {
     const port = this.#port;
     let script = this.#renamed(commands).replaceAll('127.0.0.1:8080', `127.0.0.1:${port}`);
     // These are the changes that the manual names for the older program.
@@ -84,7 +87,29 @@ export class Operator {
       ...ETCD_IMAGES,
       ...variables,
     };
-    return run('sh', ['-c', `${FUNCTIONS}\n${script}`], { cwd: this.directory, env });
+    return run('sh', ['-c', `${FUNCTIONS}\n${script}`], { cwd: this.directory, env, isGroup });
+  }
+
+  /**
+   * Runs commands like `attempt`, and runs the shell code `event` just before their first call of `docker` whose
+   * arguments contain `moment`. The commands get a process group of their own, so `kill -INT 0` acts like Ctrl-C.
+   */
+  attemptWith(
+    { moment, event }: { readonly moment: string; readonly event: string },
+    commands: string,
+    variables: Readonly<Record<string, string>> = {},
+  ) {
+    const folder = temporaryDirectory();
+    const wrapper = `#!/bin/sh
+      ${FUNCTIONS}
+      case "$*" in
+        *'${moment}'*) if mkdir '${folder}/happened' 2> /dev/null; then ${event}; fi ;;
+      esac
+      PATH=\${PATH#*:}
+      exec docker "$@"`;
+    writeFileSync(join(folder, 'docker'), wrapper, { mode: 0o755 });
+    const PATH = [folder, process.env['PATH']].join(delimiter);
+    return this.attempt(commands, { ...variables, PATH }, true);
   }
 
   /** Runs commands like `attempt`, and resolves with their output. Rejects if they fail. */
