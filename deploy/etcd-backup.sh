@@ -258,7 +258,8 @@ open_input() {
   exec 3< "$1"
 }
 
-# This program prints what the file in its argument is. A snapshot ends with the SHA-256 hash of the rest of the file.
+# This program prints what the file in its argument is. A snapshot ends with the SHA-256 hash of the rest of the file,
+# which the program prints too.
 classify_snapshot='
   const { createHash } = require("node:crypto");
   const { createReadStream, openSync, readSync, statSync } = require("node:fs");
@@ -276,7 +277,8 @@ classify_snapshot='
     if (length <= 0) return "damaged";
     const hash = createHash("sha256");
     for await (const chunk of createReadStream(path, { end: length - 1 })) hash.update(chunk);
-    return hash.digest().equals(bytesAt(path, length, HASH_BYTES)) ? "snapshot" : "damaged";
+    const digest = hash.digest("hex");
+    return digest === bytesAt(path, length, HASH_BYTES).toString("hex") ? `snapshot ${digest}` : "damaged";
   }
 
   classify(process.argv[1]).then(console.log);
@@ -288,16 +290,22 @@ prepare_data() {
   copy=/volumes/${members%%"$newline"*}/$prepared/db
   # etcd keeps its data in a folder named `member`, and refuses to start if that is a file. So if the restore fails on
   # a new machine, these files keep etcd from starting without the counts.
-  kind=$(in_volumes '
+  #
+  # A restore that is repeated by mistake, as from the shell's history, would discard what has been counted since. So a
+  # finished restore leaves its `record`, which has the snapshot's hash and name, in a file named `finished`.
+  record=$(in_volumes '
     for member in *; do
       [ -e "$member/member" ] || touch "$member/member"
       mkdir "$member/$1"
     done
     cat > "$2"
-    node -e "$3" "$2"' "$prepared" "$copy" "$classify_snapshot" <&3) || fail "could not copy $1 to the volumes"
-  case $kind in
-    snapshot) ;;
-    export) fail "$1 is an export: make a snapshot of it with \"convert\"" ;;
+    record="$(node -e "$3" "$2") $4"
+    if grep -qsxF "$record" ./*/restore-*/finished; then echo repeated; else echo "$record"; fi' \
+    "$prepared" "$copy" "$classify_snapshot" "${1##*/}" <&3) || fail "could not copy $1 to the volumes"
+  case $record in
+    snapshot*) ;;
+    repeated) fail "$1 has already been restored: to do that again, rename it" ;;
+    export*) fail "$1 is an export: make a snapshot of it with \"convert\"" ;;
     *) fail "$1 is cut off, damaged or not a snapshot: use another copy" ;;
   esac
 
@@ -357,8 +365,11 @@ replace_data() {
       rm "$member/member"
       mv "$member/$1/new/member" "$member/member"
     done
+    sync
     rm "$2"
-    sync' "$folder" "$copy" < /dev/null || fail "could not replace the data"
+    for member in *; do
+      echo "$3" > "$member/$1/finished"
+    done' "$folder" "$copy" "$record" < /dev/null || fail "could not replace the data"
 }
 
 restore() {

@@ -190,8 +190,8 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
         await operator.list('container', '--all', '--filter', `label=com.docker.compose.service=${service}`)
       )[0] ?? '';
 
-    /** Resolves with the folders that restores have left in the volume of etcd-1. */
-    async function keptFolders(operator: Operator) {
+    /** Resolves with the names of the files and folders that restores have left in the volume of etcd-1. */
+    async function keptFiles(operator: Operator) {
       const command = `docker run --rm -u 0 --volumes-from "$member" --entrypoint find g-counter /etcd-data -maxdepth 2`;
       const paths = await operator.follow(command, { member: await containerOf(operator, 'etcd-1') });
       return paths.match(/(?<=\/restore-.*\/).*/g)?.toSorted() ?? [];
@@ -224,9 +224,9 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       // The second restore has saved the present state although no container was running.
       expect(undoFileIn(output)).not.toBe('');
 
-      expect(await keptFolders(operator)).toEqual(['new', 'new', 'old', 'old']);
+      expect((await keptFiles(operator)).filter((name) => name === 'old')).toHaveLength(2);
       await operator.follow(`${ETCD_SCRIPT} prune`);
-      expect(await keptFolders(operator)).toEqual([]);
+      expect(await keptFiles(operator)).toEqual([]);
       expect(await runJobs(started, 'e')).toBe(106);
     });
 
@@ -309,7 +309,7 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
         expect(stderr).toContain('interrupted');
         expect(stdout).not.toContain('is restored');
         await allHave(150);
-        expect(await keptFolders(operator)).toEqual([]);
+        expect(await keptFiles(operator)).toEqual([]);
         expect(await operator.list('container', '--all')).toHaveLength(6);
       }
     });
@@ -331,7 +331,7 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       expect(await operator.list('container')).toEqual([]);
       await expectThatNoMemberStarts();
       expect((await operator.attempt(`${ETCD_SCRIPT} prune`)).status).toBe(1);
-      expect(await keptFolders(operator)).toContain('old');
+      expect(await keptFiles(operator)).toContain('old');
       const { stderr } = await operator.attempt(ON_ETCD.restore, { backup });
       expect(stderr).toContain('The present state could not be saved');
       await allHave(100);
