@@ -210,7 +210,7 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
 
       const lastIncrement = {
         moment: 'stop',
-        event: 'gcurl -fsS -X POST "$url/counter/incr/likes?once=last"',
+        event: 'gcurl -fsS --retry 6 --retry-all-errors -X POST "$url/counter/incr/likes?once=last"',
       };
       const variables = { backup, url: urls[0] ?? '', token: token() };
       const { stdout } = await operator.attemptWith(lastIncrement, ON_ETCD.restore, variables);
@@ -358,7 +358,10 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       const [name = '', ...others] = readdirSync(join(operator.directory, 'backups'));
       expect([status, stdout, stderr, others]).toEqual([0, `${name}\n`, '', []]);
       expect(statSync(join(operator.directory, 'backups', name)).mode & 0o777).toBe(0o600);
-      expect((await operator.attempt(`${ETCD_SCRIPT} start`)).stderr).toContain('etcd is full');
+      // The servers may not have noticed the alarm yet.
+      await eventually(async () =>
+        expect((await operator.attempt(`${ETCD_SCRIPT} start`)).stderr).toContain('etcd is full'),
+      );
     });
 
     test('a backup passes over a member that lags, needs an option without a quorum, and repairs a lost volume', async () => {
