@@ -56,7 +56,8 @@ fail() {
 
 # Runs a command, and only shows its output if it fails, because cron mails whatever a job prints.
 quietly() {
-  "$@" > "$scratch/log" 2>&1 && return
+  # In a trap, bash gives a `return` without a number the status from before the trap.
+  "$@" > "$scratch/log" 2>&1 && return 0
   tail -n 20 "$scratch/log" >&4
   return 1
 }
@@ -233,7 +234,7 @@ save_snapshot() {
       --entrypoint etcdctl "$etcd_image" snapshot save /snapshot/db &&
     run_container --rm --volumes-from "$label" --user 0 --network none --entrypoint cat "$server_image" \
       /snapshot/db > "$unfinished" &&
-    finish_file "$snapshot" || return
+    finish_file "$snapshot" || return 1
   [ -z "$survivor" ] || say "etcd has no quorum. The snapshot of $survivor may lack the latest increments."
 }
 

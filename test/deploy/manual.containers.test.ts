@@ -216,7 +216,7 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       const { stdout } = await operator.attemptWith(lastIncrement, ON_ETCD.restore, variables);
       await allHave(102);
       expect(await runJobs(started, 'a', 'b', 'c')).toBe(103);
-      await operator.follow(`${ETCD_COMPOSE} down`);
+      await operator.follow(`${ETCD_COMPOSE} rm --stop --force -v`);
 
       const output = await operator.follow(ON_ETCD.restore, { backup: undoFileIn(stdout) });
       await allHave(104);
@@ -303,9 +303,16 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       const { operator, add, allHave, backUp } = await start(ON_ETCD);
       const backup = await backUp();
       await add(50);
-      for (const moment of ['snapshot restore', 'snapshot save']) {
+      // Shells differ in how they run traps, and the `sh` of macOS is bash.
+      for (const [shell, moment] of [
+        ['sh', 'snapshot restore'],
+        ['sh', 'snapshot save'],
+        ['bash', 'snapshot save'],
+      ] as const) {
         const ctrlC = { moment, event: "trap '' INT; kill -INT 0" };
-        const { stdout, stderr } = await operator.attemptWith(ctrlC, RESTORE_SNAPSHOT, { backup });
+        const { stdout, stderr } = await operator.attemptWith(ctrlC, `${shell} ${RESTORE_SNAPSHOT}`, {
+          backup,
+        });
         expect(stderr).toContain('interrupted');
         expect(stdout).not.toContain('is restored');
         await allHave(150);
