@@ -74,7 +74,12 @@ clean_up() {
   status=$?
   set +e
   trap '' HUP INT PIPE TERM
-  [ -z "$signal" ] || say "$program: interrupted"
+  if [ -n "$signal" ]; then
+    say "$program: interrupted"
+    # Docker may still be creating a container for a client that the signal has ended. That container would never
+    # start, but it would keep the operator from removing the volumes.
+    sleep 2
+  fi
   for container in $(docker ps --all --quiet --filter "label=$label"); do
     docker rm --force --volumes "$container" > /dev/null 2>&1
   done
