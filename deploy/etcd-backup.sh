@@ -246,7 +246,7 @@ save_snapshot() {
 save() {
   begin_file || fail "cannot write to $PWD: run this in the folder for your backups"
   if ! find_member_with_quorum; then
-    find_survivor || fail "no member of etcd answers in the project $project: start them"
+    find_survivor || fail "no member of etcd answers in the project $project: start a majority of them"
     [ "$without_quorum" = yes ] ||
       fail "etcd has no quorum: add --without-quorum to save a survivor's state, which may lag"
   fi
@@ -310,8 +310,8 @@ prepare_data() {
     "$prepared" "$copy" "$classify_snapshot" "${1##*/}" <&3) || fail "could not copy $1 to the volumes"
   case $record in
     snapshot*) ;;
-    repeated) fail "$1 has already been restored: to do that again, rename it" ;;
-    export*) fail "$1 is an export: make a snapshot of it with \"convert\"" ;;
+    repeated) fail "$1 has already been restored: go on with \"merge\" or \"start\", or rename it to restore it again" ;;
+    export*) fail "$1 is an export: if it is JSON, make a snapshot of it with \"convert\"" ;;
     *) fail "$1 is cut off, damaged or not a snapshot: use another copy" ;;
   esac
 
@@ -387,7 +387,7 @@ restore() {
   # The servers stop before the present state is saved, so that the snapshot has every acknowledged increment.
   stop_services proxy
   # shellcheck disable=SC2046 # The output is a list.
-  stop_services $(echo "$services" | grep -v '^etcd-')
+  stop_services $(echo "$services" | grep -v -x -F "$members")
   save_present_state
   # If the members stopped at the same time, the leader would wait several seconds for a successor.
   for member in $members; do
@@ -412,7 +412,7 @@ export_counts() {
   # Whatever can fail at once is checked while the proxy still runs.
   [ ! -e "$export_file" ] || fail "$export_file exists: rename it, unless it is the export that you need"
   begin_file || fail "cannot write to $PWD: run this in another folder"
-  find_member_with_quorum || fail "etcd has no quorum, which an export needs: use \"save --without-quorum\""
+  find_member_with_quorum || fail "etcd has no quorum, which an export needs: start it, or try \"save --without-quorum\" instead"
   server=
   for service in $servers; do
     server=${server:-$(container_of "$service")}
@@ -497,10 +497,10 @@ convert() {
   # The random name keeps the remains of an earlier run from adding their counts.
   project=$project-spare-$run_id
   # Compose starts the names of volumes and networks with the project's name, unless the file gives them another name.
-  # The temporary project would then count in the real store, and delete its volumes.
+  # With such a name, or with a volume that is bound to a folder, the temporary project would count in the real store.
   configuration=$(compose config)
-  if echo "$configuration" | grep ' name: ' | grep -q -v "$project"; then
-    fail "$compose_file gives a volume or a network a name of its own: give --file a copy without that name, in the same folder"
+  if echo "$configuration" | grep -E ' (name|device): ' | grep -q -v "$project"; then
+    fail "$compose_file gives a volume or a network a name or a device of its own: give --file a copy without it, in the same folder"
   fi
   spare_project=$project
   find_volumes
@@ -589,7 +589,8 @@ handle_signals
 quietly compose config --services || fail "Compose refuses $compose_file or the project name $project"
 # Any warnings of Compose are in the log too, but they contain spaces.
 services=$(grep -v ' ' "$scratch/log" | sort)
-if ! members=$(echo "$services" | grep '^etcd-') || ! servers=$(echo "$services" | grep '^server-'); then
+if ! members=$(echo "$services" | grep -E '^etcd-[0-9]+$') ||
+  ! servers=$(echo "$services" | grep -E '^server-[0-9]+$'); then
   fail "$compose_file lacks the services of compose.etcd.yaml: check --file"
 fi
 

@@ -287,11 +287,17 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       operator.write('export.json', '{}');
       const file = 'deploy/compose.etcd.yaml';
       const original = operator.read(file);
-      const edits = {
-        'a name of its own': original.replace(/^volumes:\n {2}etcd-1:/m, '$& { name: restored }'),
-        'data in folders': original.replace('etcd-1:/etcd-data', './secrets:/etcd-data'),
-      };
-      for (const [reason, edited] of Object.entries(edits)) {
+      const withVolume = (settings: string): string =>
+        original.replace(/^volumes:\n {2}etcd-1:/m, `$& ${settings}`);
+      const edits = [
+        ['a name or a device of its own', withVolume('{ name: restored }')],
+        [
+          'a name or a device of its own',
+          withVolume('{ driver_opts: { type: none, o: bind, device: /missing } }'),
+        ],
+        ['data in folders', original.replace('etcd-1:/etcd-data', './secrets:/etcd-data')],
+      ] as const;
+      for (const [reason, edited] of edits) {
         operator.write(file, edited);
         const { status, stderr } = await operator.attempt(CONVERT, { backup: 'export.json' });
         expect([status, stderr]).toEqual([1, expect.stringContaining(reason)]);
