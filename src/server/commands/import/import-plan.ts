@@ -16,7 +16,7 @@ import { createHash } from 'node:crypto';
 import { plus, value as sumOf } from '../../../common/crdt/g-counter.ts';
 import type { NamedCounter } from '../../store/store.ts';
 import type { Counts } from './counts/counts.ts';
-import { asArgument, BadFile, shown } from './counts/table.ts';
+import { ADD_FORCE, asArgument, BadFile, shown } from './counts/table.ts';
 import { OwnExport } from './own-export.ts';
 
 /** Ends the name of every imported total. No replica id ends like this, so an import cannot change a server's own total. */
@@ -212,7 +212,7 @@ function checkSource(
   const shared = unchanged.size === keys ? [] : ownExport.sharedTotals();
   if (shared.length > 0 && !force) {
     throw new BadFile(
-      `the server already has the file's totals named ${shared.map(shown).join(', ')}, so the file seems to be its own export, and importing it would count them twice: check --from and --url. If the file is from another server that has imported the same counts, remove those totals from it. To import them anyway, add --force`,
+      `the server already has the file's totals named ${shared.map(shown).join(', ')}, so the file seems to be its own export, and importing it would count them twice: check --from and --url. If the file is from another server that has imported the same counts, remove those totals from it. To import them anyway, ${ADD_FORCE}`,
     );
   }
   const isLikeExport = shared.length > 0 || ownExport.resemblesExport(keys);
@@ -263,7 +263,7 @@ function totalWarning({ possibleTotal }: Counts, { unchanged, earlierTotals }: C
 function shrunkWarning(shrunk: number, source: string): string[] {
   if (shrunk === 0) return [];
   return [
-    `the file has a smaller count than before for ${shrunk} of the keys from the source ${source}, and --update never lowers a count. The earlier import may have been too high: see 'Repair an import that was too high' in docs/recipes.md. A new --source would add the whole file, which is only right for another period or part. Periods must not overlap, as nightly exports of "the last 30 days" do`,
+    `the file has a smaller count than before for ${shrunk} of the keys from the source ${source}, and --update never lowers a count. The earlier import may have been too high: see 'Repair an import that was too high' in docs/recipes.md. A new --source would add the whole file, which is only right for another period or part. Periods must not overlap, so do not give a new --source to each export of "the last 30 days"`,
   ];
 }
 
@@ -320,6 +320,7 @@ function choicesFor(earlier: readonly EarlierImport[], howToAdd: string): string
     ...updates,
     `As another period or part, ${outcome(count)}:`,
     `  ${howToAdd}`,
+    'Periods and parts must not overlap, or what they share counts twice.',
   ];
 }
 

@@ -91,7 +91,7 @@ export class SharedKeys {
     const labels = columns.slice(0, MAX_NAMED_COLUMNS).map(({ name, index }) => labelOf(name, index));
     const differing = `${labels.length === 1 ? 'column' : 'columns'} ${labels.join(', ')}`;
     const warnings = [
-      `warning: rows with the same key, such as ${shown(suspect)}, are summed although they differ in ${differing}. If they count different things, choose other keys with --key-column`,
+      `warning: rows with the same key, such as ${shown(suspect)}, are summed although they differ in ${differing}. If they belong to different counters, choose other keys with --key-column`,
     ];
     const remedy = 'If such rows are subtotals, remove them, or the keys count twice';
     const overcountWarnings = subtotal === undefined ? [] : [`${subtotal}. ${remedy}`];

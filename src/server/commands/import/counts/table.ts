@@ -144,3 +144,7 @@ export function someOf(cells: readonly Cell[], most = 3): string {
 
 /** Quotes a name, if necessary, so that it is safe to paste into a shell as one argument. */
 export const asArgument = (name: string): string => shellWord(printable(name));
+
+/** The remedy in a refusal that comes before the preview, so that the user has not seen what else the flag accepts. */
+export const ADD_FORCE =
+  'add --force, and check the result with --dry-run, because --force also sums the rows of a key';

@@ -5,7 +5,7 @@
  * other rows gets a warning.
  */
 import { looksLikePath } from './paths.ts';
-import { BadFile, type Cell, MAX_LISTED, shown, type Table } from './table.ts';
+import { ADD_FORCE, BadFile, type Cell, MAX_LISTED, shown, type Table } from './table.ts';
 
 export interface CountedRow {
   /** The key as the file has it, before `--prefix` and `--paths` are applied. */
@@ -128,10 +128,10 @@ export class TotalRows {
   #refusal(total: CountedRow): BadFile {
     const found = `${shown(total.name)} is labeled as a total of other rows`;
     if (this.#labeled.length === 1) {
-      return new BadFile(`${found}: remove the row. If it is a counter, add --force`, total.line);
+      return new BadFile(`${found}: remove the row. If it is a counter, ${ADD_FORCE}`, total.line);
     }
     return new BadFile(
-      `${found}: remove it and any subtotals. If they are counters, add --force`,
+      `${found}: remove it and any subtotals. If they are counters, ${ADD_FORCE}`,
       total.line,
       [
         'Rows that are labeled as totals:',
@@ -175,7 +175,7 @@ export class Subtotals {
       const found = `is labeled as a total of that key's other rows, so the key would count twice: remove all such rows`;
       if (!refuses) return [`the row of ${shown(first.name)} in line ${first.line} ${found}`];
       throw new BadFile(
-        `this row of ${shown(first.name)} ${found}. If they are not totals, add --force`,
+        `this row of ${shown(first.name)} ${found}. If they are not totals, ${ADD_FORCE}`,
         first.line,
       );
     }
