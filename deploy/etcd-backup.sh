@@ -310,7 +310,7 @@ prepare_data() {
     "$prepared" "$copy" "$classify_snapshot" "${1##*/}" <&3) || fail "could not copy $1 to the volumes"
   case $record in
     snapshot*) ;;
-    repeated) fail "$1 has already been restored: go on with \"merge\" or \"start\", or rename it to restore it again" ;;
+    repeated) fail "$1 has already been restored: if you have just done that, go on with \"merge\" or \"start\". To restore it again, rename it" ;;
     export*) fail "$1 is an export: if it is JSON, make a snapshot of it with \"convert\"" ;;
     *) fail "$1 is cut off, damaged or not a snapshot: use another copy" ;;
   esac

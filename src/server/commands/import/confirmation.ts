@@ -49,7 +49,7 @@ export async function confirm(
   // This refusal comes first, because the next one suggests --force, which would accept the sum without a word about it.
   if (needsSumRows) {
     throw new Error(
-      `a key has several rows: if they are parts of one count that do not overlap, such as days or countries, add ${yesIfMissing}--sum-rows. If they are running totals, keep only the latest rows. Nothing was imported`,
+      `a key has several rows: if they are parts of one count that do not overlap, such as days or countries, add ${yesIfMissing}--sum-rows. If they are running totals, keep only the latest date of each key. Nothing was imported`,
     );
   }
   if (needsForce) {

@@ -147,4 +147,4 @@ export const asArgument = (name: string): string => shellWord(printable(name));
 
 /** The remedy in a refusal that comes before the preview, so that the user has not seen what else the flag accepts. */
 export const ADD_FORCE =
-  'add --force, and check the result with --dry-run, because --force also sums the rows of a key';
+  'add --force, but try it with --dry-run first, because --force also sums the rows of a key';
