@@ -9,6 +9,7 @@ import { isIdName, isPeriodName, isPlainKeyName } from './column-names.ts';
 import { type Column, type Columns, columnsOf, argumentFor, isDate, isUsed, labelOf } from './columns.ts';
 import { History } from './history.ts';
 import type { CountReader } from './numbers.ts';
+import { Overlaps } from './overlaps.ts';
 import { looksLikePath } from './paths.ts';
 import { Sum } from './sums.ts';
 import { BadFile, type Cell, MAX_LISTED, shown, someOf, type Table } from './table.ts';
@@ -24,8 +25,8 @@ interface Differences {
   readonly suspect: string | undefined;
   /** The warning about the first key that seems to have a subtotal among its rows. */
   readonly subtotal: string | undefined;
-  /** The line of the first row with the key and date of an earlier row, as happens when overlapping exports are joined. */
-  readonly copyLine: number | undefined;
+  /** The warning that the file seems to join exports that overlap, if there is one. */
+  readonly ofOverlap: readonly string[];
 }
 
 interface Findings {
@@ -78,24 +79,21 @@ export class SharedKeys {
     for (const sum of this.#repeated.values()) if (sum.outranks(largestSum)) largestSum = sum;
     if (key === undefined || differences === undefined) return { ...NOTHING, largestSum };
 
-    const { example, columns, suspect, subtotal, copyLine } = differences;
+    const { example, columns, suspect, subtotal, ofOverlap } = differences;
     const candidates = keyCandidatesAmong(columns);
     if (isOneCounter && !isKeyChosen && !namesOnePage(example, key) && candidates.length > 0) {
       throw oneCounterRefusal(example, key, candidates, all);
     }
-    if (suspect === undefined) {
-      const overlap = `line ${copyLine} has the same key and date as an earlier row, and both are summed. If the file joins exports that overlap, remove the repeated rows`;
-      const overcountWarnings = copyLine === undefined ? [] : [overlap];
-      return { kind: 'history', warnings: [], overcountWarnings, largestSum };
-    }
+    if (suspect === undefined)
+      return { kind: 'history', warnings: [], overcountWarnings: ofOverlap, largestSum };
     const labels = columns.slice(0, MAX_NAMED_COLUMNS).map(({ name, index }) => labelOf(name, index));
     const differing = `${labels.length === 1 ? 'column' : 'columns'} ${labels.join(', ')}`;
     const warnings = [
       `warning: rows with the same key, such as ${shown(suspect)}, are summed although they differ in ${differing}. If they belong to different counters, choose other keys with --key-column`,
     ];
     const remedy = 'If such rows are subtotals, remove them, or the keys count twice';
-    const overcountWarnings = subtotal === undefined ? [] : [`${subtotal}. ${remedy}`];
-    return { kind: 'breakdown', warnings, overcountWarnings, largestSum };
+    const ofSubtotal = subtotal === undefined ? [] : [`${subtotal}. ${remedy}`];
+    return { kind: 'breakdown', warnings, overcountWarnings: [...ofSubtotal, ...ofOverlap], largestSum };
   }
 
   /** Returns the columns that hold neither the keys nor the counts. */
@@ -112,25 +110,23 @@ export class SharedKeys {
   #differencesIn(others: readonly Column[]): Differences | undefined {
     const history = new History(others);
     const firstOfKey = new Map<string, readonly Cell[]>();
-    // This map can get an entry for every row, so it holds the other cells as one text, which needs far less memory.
-    const firstOfPeriod = new Map<string, string>();
+    const overlaps = new Overlaps();
     const differing = new Set<Column>();
     let example: string | undefined;
     let suspect: string | undefined;
     let subtotal: string | undefined;
-    let copyLine: number | undefined;
     for (const { cells, line } of this.#table.rows()) {
       const name = String(cells[this.#chosen.key] ?? '');
       const sum = this.#repeated.get(name);
       if (sum === undefined) continue;
-      const count = this.#countCellOf(cells);
-      if (count !== '') sum.add(this.#reader.read(count, line));
+      const countCell = this.#countCellOf(cells);
+      const count = countCell === '' ? 0 : this.#reader.read(countCell, line);
+      sum.add(count);
       if (others.length === 0) continue;
-      const period = [name, history.periodOf(cells)].join('\n');
+      const dates = history.periodOf(cells);
       const rest = others.map(({ index }) => cells[index] ?? '').join('\t');
-      const earlierRest = firstOfPeriod.get(period);
-      if (earlierRest === undefined) firstOfPeriod.set(period, rest);
-      else if (!this.#isSingleEvent(cells)) copyLine ??= line;
+      const isSingleEvent = this.#isSingleEvent(cells);
+      const earlierRest = overlaps.add({ name, dates, rest, countCell, count, isSingleEvent, line });
       if (!firstOfKey.has(name)) firstOfKey.set(name, cells.slice());
       const first = firstOfKey.get(name) ?? cells;
       const columns = others.filter(({ index }) => (cells[index] ?? '') !== (first[index] ?? ''));
@@ -150,7 +146,7 @@ export class SharedKeys {
     }
     if (example === undefined) return undefined;
     const columns = others.filter((column) => differing.has(column));
-    return { example, suspect, subtotal, copyLine, columns };
+    return { example, suspect, subtotal, ofOverlap: overlaps.warnings(suspect === undefined), columns };
   }
 
   /** Returns '' with `--count-rows`, and for a row that `--skip-empty` has left out. */
