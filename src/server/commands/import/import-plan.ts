@@ -16,7 +16,7 @@ import { createHash } from 'node:crypto';
 import { plus, value as sumOf } from '../../../common/crdt/g-counter.ts';
 import type { NamedCounter } from '../../store/store.ts';
 import type { Counts } from './counts/counts.ts';
-import { ADD_FORCE, asArgument, BadFile, shown } from './counts/table.ts';
+import { ADD_FORCE, asArgument, BadFile, shown, some } from './counts/table.ts';
 import { OwnExport } from './own-export.ts';
 
 /** Ends the name of every imported total. No replica id ends like this, so an import cannot change a server's own total. */
@@ -117,7 +117,10 @@ export async function planImport(file: Counts, list: List, options: SourceOption
     ...checkSource(file, keys.length, comparison, own, options),
   ];
   const [same, larger] = [own?.same ?? 0, own?.shrunk ?? 0];
-  const warnings = [...shrunkWarning(larger, source), ...lowerBoundWarning(hiddenSums.size)];
+  const warnings = [
+    ...(own === undefined ? newSourceWarning(earlierIn(imports)) : shrunkWarning(larger, source)),
+    ...lowerBoundWarning(hiddenSums.size),
+  ];
 
   const changes: Change[] = [];
   for (const key of keys) {
@@ -193,6 +196,10 @@ const hasDifferences = ({ grown, shrunk }: EarlierImport): boolean => grown + sh
 
 const sharedKeysOf = ({ grown, same, shrunk }: EarlierImport): number => grown + same + shrunk;
 
+/** Returns the earlier imports, beginning with the one that has most of the file's keys. */
+const earlierIn = (imports: Comparison['imports']): EarlierImport[] =>
+  [...imports.values()].toSorted((a, b) => sharedKeysOf(b) - sharedKeysOf(a));
+
 const totalIn = ({ imported }: Overlap, source: string): number => imported.get(source + SUFFIX) ?? 0;
 
 const LIKE_OWN_EXPORT = 'the server already has these counts, as if the file were its own export';
@@ -216,7 +223,7 @@ function checkSource(
     );
   }
   const isLikeExport = shared.length > 0 || ownExport.resemblesExport(keys);
-  const earlier = [...imports.values()].toSorted((a, b) => sharedKeysOf(b) - sharedKeysOf(a));
+  const earlier = earlierIn(imports);
 
   /** Returns at most one warning that the import may double the counts. It names the most certain reason. */
   const doublingWarning = (mayBeExport: boolean): string[] => {
@@ -237,11 +244,11 @@ function checkSource(
     // Nightly totals often match the server's values by chance, so only warn if the file has the form of an export.
     return doublingWarning(isLikeExport && file.isExport);
   }
-  if (own !== undefined && hasDifferences(own)) throw secondFileRefusal([own], isLikeExport);
+  if (own !== undefined && hasDifferences(own)) throw secondFileRefusal([own], earlier.length, isLikeExport);
   // If the source has the same counts already, this repeats or completes an import that was allowed before.
   if (source !== undefined || own !== undefined || keys === 0) return doublingWarning(isLikeExport);
 
-  if (earlier.length > 0) throw secondFileRefusal(earlier, isLikeExport);
+  if (earlier.length > 0) throw secondFileRefusal(earlier, earlier.length, isLikeExport);
   if (isLikeExport || covered === keys) {
     throw new BadFile(
       `${LIKE_OWN_EXPORT}, and importing that would double them. If the counts are from somewhere else, add --source NAME`,
@@ -260,10 +267,27 @@ function totalWarning({ possibleTotal }: Counts, { unchanged, earlierTotals }: C
   return unchanged.has(key) || earlierTotals.has(key) ? [] : [warning];
 }
 
+/**
+ * Says that a new source is added to earlier imports. This warning stops nothing, because a job that gives each month a new
+ * source is correct.
+ */
+function newSourceWarning(earlier: readonly EarlierImport[]): string[] {
+  const [first] = earlier;
+  if (first === undefined) return [];
+  const { source, example } = first;
+  const added = `${shown(example.key)} has ${totalIn(example, source)} from the source ${source}, and gets ${example.count} more`;
+  // With several sources, an update of one would still count the others twice.
+  const remedy =
+    earlier.length === 1 ? `use --source ${asArgument(source)} --update` : 'import only the later period';
+  return [
+    `this source is new, so the file is added to ${some(earlier.length, 'earlier import')}: ${added}. If the file includes the earlier counts, ${remedy} instead`,
+  ];
+}
+
 function shrunkWarning(shrunk: number, source: string): string[] {
   if (shrunk === 0) return [];
   return [
-    `the file has a smaller count than before for ${shrunk} of the keys from the source ${source}, and --update never lowers a count. The earlier import may have been too high: see 'Repair an import that was too high' in docs/recipes.md. A new --source would add the whole file, which is only right for another period or part. Periods must not overlap, so do not give a new --source to each export of "the last 30 days"`,
+    `the file has a smaller count than before for ${shrunk} of the keys from the source ${source}, and --update never lowers a count. Use a file with all counts so far, which begins on the same date as that source's first file. If this file has them all, the earlier import may have been too high: see 'Repair an import that was too high' in docs/recipes.md. A new --source would add the whole file, which is only right for another period or part. Periods must not overlap, so do not give a new --source to each export of "the last 30 days"`,
   ];
 }
 
@@ -274,44 +298,56 @@ function lowerBoundWarning(keys: number): string[] {
   ];
 }
 
-function secondFileRefusal(earlier: readonly EarlierImport[], isLikeExport: boolean): BadFile {
+function secondFileRefusal(
+  offered: readonly EarlierImport[],
+  sources: number,
+  isLikeExport: boolean,
+): BadFile {
   const caution = isLikeExport ? ` Note that ${LIKE_OWN_EXPORT}: if it is, do not import it.` : '';
   return new BadFile(
     `some of the file's keys have counts from an earlier import.${caution} Say whether the file has newer totals or covers another period that does not overlap, with the flags above`,
     undefined,
-    choicesFor(earlier, 'add --source NAME, with a new name'),
+    choicesFor(offered, sources, 'add --source NAME, with a new name'),
   );
 }
 
 function unknownSourceRefusal(source: string, earlier: readonly EarlierImport[]): BadFile {
   const found = `--update found no counts from the source ${source} in the file's counters`;
-  if (earlier.length === 0) return new BadFile(`${found}: for the first import, leave out --update`);
+  if (earlier.length === 0) {
+    return new BadFile(
+      `${found}: if you have imported these counts before, use the same --prefix and --paths. For the first import, leave out --update`,
+    );
+  }
   return new BadFile(
     `${found}: correct --source or leave out --update, as shown above`,
     undefined,
-    choicesFor(earlier, 'leave out --update'),
+    choicesFor(earlier, earlier.length, 'leave out --update'),
   );
 }
 
 /** The number of earlier sources that a refusal offers to update. */
 const MAX_SOURCES = 5;
 
+const SEVERAL_SOURCES =
+  'These counters have several sources. If the file includes the counts of more than one, no flag gives the right count. Then import only the later period, under a new source. Every file of a job with that source must begin on the same date.';
+
 /**
- * Returns lines that show, for one real key, the result of updating each earlier source and the result of adding the
- * file as a new source. `howToAdd` says how to change the command for the latter.
+ * Returns lines that show, for one real key, the result of updating each `offered` source and the result of adding the
+ * file as a new source. `howToAdd` says how to change the command for the latter. `sources` is the number of all sources
+ * that the file's counters have.
  */
-function choicesFor(earlier: readonly EarlierImport[], howToAdd: string): string[] {
-  const [first] = earlier;
+function choicesFor(offered: readonly EarlierImport[], sources: number, howToAdd: string): string[] {
+  const [first] = offered;
   assert(first !== undefined);
   const { example, grown, same, shrunk } = first;
   const { count, value, sum } = example;
   const key = shown(example.key);
   const outcome = (added: number): string =>
     added > value - sum ? `${key} becomes ${BigInt(sum) + BigInt(added)}` : `${key} stays ${value}`;
-  const updates = earlier
+  const updates = offered
     .slice(0, MAX_SOURCES)
     .flatMap(({ source }) => [
-      `As newer totals${earlier.length > 1 ? ` of ${source}` : ''}, which include the earlier counts, ${outcome(count - totalIn(example, source))}:`,
+      `As newer totals${sources > 1 ? ` of ${source}` : ''}, which include the earlier counts, ${outcome(count - totalIn(example, source))}:`,
       `  add --source ${asArgument(source)} --update`,
     ]);
   return [
@@ -321,6 +357,7 @@ function choicesFor(earlier: readonly EarlierImport[], howToAdd: string): string
     `As another period or part, ${outcome(count)}:`,
     `  ${howToAdd}`,
     'Periods and parts must not overlap, or what they share counts twice.',
+    ...(sources > 1 ? [SEVERAL_SOURCES] : []),
   ];
 }
 

@@ -98,13 +98,75 @@ describe('a second file with keys that were imported before', () => {
     const refusal = await new Server(counters).import('tea,141\nfog,11\n');
     expect(refusal.match(/(?<=--source )\w+(?= --update)/g)).toEqual(['blog', 'shop']);
   });
+
+  test.each([{}, { source: 'january' }, { source: 'analytics', update: true }])(
+    'with the options %j, the refusal of a file whose counters have several sources says to import only the later period',
+    async (options) => {
+      const server = new Server({ tea: { 'january~imported': 100, 'february~imported': 50 } });
+      const refusal = await server.import('tea,180\n', options);
+      expect(refusal).toMatch(
+        /several sources[^]*no flag[^]*only the later period[^]*new source[^]*same date/,
+      );
+    },
+  );
+
+  test('the refusal of a file whose counters have one source does not speak of several sources', async () => {
+    expect(await new Server(counters).import('tea,141\n')).not.toContain('several sources');
+  });
 });
 
-test('the warning about smaller counts says that the earlier import may be too high, and that a new source must not overlap it', async () => {
+test('if --update finds no import at all, the refusal says that other flags may have given other keys', async () => {
+  const server = new Server({ 'views/tea': { 'blog~imported': 120 } });
+  expect(await server.import('/tea,141\n', { source: 'blog', update: true })).toMatch(
+    /same --prefix and --paths.*first import, leave out --update/,
+  );
+});
+
+describe('the preview of a new source', () => {
+  const counters = {
+    tea: { 'my blog~imported': 100, 'node-1': 2 },
+    fog: { 'my blog~imported': 12, 'shop~imported': 5 },
+    ink: { 'node-1': 1 },
+  };
+
+  async function previewOf(file: string, options: Partial<SourceOptions>): Promise<readonly string[]> {
+    const server = new Server(counters);
+    expect([await server.import(file, options), server.warnings]).toEqual(['', []]);
+    return server.otherWarnings;
+  }
+
+  test('the preview of a new source shows a key of the only earlier source, offers to update that source, and stops nothing', async () => {
+    expect(await previewOf('tea,130\nink,400\n', { source: 'analytics' })).toEqual([
+      expect.stringMatching(
+        /"tea" has 100 from the source my blog, and gets 130 more.*--source 'my blog' --update/,
+      ),
+    ]);
+  });
+
+  test('the preview of a new source offers the later period in place of --update if there are several earlier sources', async () => {
+    const warnings = await previewOf('tea,130\nfog,20\n', { source: 'analytics' });
+    expect(warnings).toEqual([
+      expect.stringMatching(/2 earlier imports: "tea" has 100.*only the later period/),
+    ]);
+    expect(warnings.join()).not.toContain('--update');
+  });
+
+  test.each([
+    ['no counter of the file has been imported', 'ink,4\nmoss,7\n', { source: 'analytics' }],
+    ['the source is updated', 'tea,130\nfog,20\n', { source: 'my blog', update: true }],
+    ['the import is repeated', 'tea,100\nfog,12\n', { source: 'my blog' }],
+  ])('the preview says nothing about a new source if %s', async (_, file, options) => {
+    expect(await previewOf(file, options)).toEqual([]);
+  });
+});
+
+test('the warning about smaller counts first asks for a file with all counts, and only then names the repair and a new source', async () => {
   const server = new Server({ tea: { 'blog~imported': 120 } });
   await server.import('tea,90\n', { source: 'blog', update: true });
   expect(server.otherWarnings).toEqual([
-    expect.stringMatching(/earlier import may have been too high.*new --source.*must not overlap/),
+    expect.stringMatching(
+      /file with all counts so far.*earlier import may have been too high.*new --source.*must not overlap/,
+    ),
   ]);
 });
 
