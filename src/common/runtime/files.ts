@@ -58,3 +58,9 @@ export async function orClose<T>(file: { close(): Promise<void> }, work: Promise
     throw error;
   }
 }
+
+/** The system error codes for a full disk and for an exceeded quota. */
+const FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT']);
+
+export const isFull = (error: unknown): boolean =>
+  error instanceof Error && 'code' in error && FULL.has(error.code);

@@ -30,7 +30,7 @@ import {
   withSuffix,
 } from '../../../common/crdt/replica-id.ts';
 import { type Clock, pause, type Timer, within } from '../../../common/runtime/clock.ts';
-import type { Files } from '../../../common/runtime/files.ts';
+import { type Files, isFull } from '../../../common/runtime/files.ts';
 import type { Log } from '../../../common/runtime/log.ts';
 import type { Random } from '../../../common/runtime/random.ts';
 import { ApiError } from '../api-error.ts';
@@ -69,7 +69,7 @@ import { type NodeIdOptions, recover, type Recovered } from './recovery.ts';
 import { Rescue } from './rescue.ts';
 import { SNAPSHOT_TEMPORARY } from './snapshot.ts';
 import { Snapshotter } from './snapshotter.ts';
-import { MIN_LOG_BYTES } from './truncation.ts';
+import { damageIn, MIN_LOG_BYTES } from './truncation.ts';
 import { WriteAheadLog } from './write-ahead-log.ts';
 
 interface DiskStoreOptions extends NodeIdOptions {
@@ -506,7 +506,7 @@ export class DiskStore implements Store {
     }
   }
 
-  /** Writes the last snapshot. If the directory is or was missing or replaced, logs whether the counts are saved. */
+  /** Writes the last snapshot. If the log may not have all counts, as in a missing directory, logs whether they are saved. */
   async #saveAtStop(): Promise<void> {
     const { path = '.', warn } = this.#options;
     const found = await this.#log.prepareLastSnapshot();
@@ -520,8 +520,10 @@ export class DiskStore implements Store {
     } catch (error) {
       const loss = error instanceof DirectoryError ? error : problem;
       if (loss !== undefined) return this.#rescueAtStop(loss);
-      if (this.#log.failure !== undefined) this.#fail(this.#log.failure);
-      this.#snapshotter.warnOf(error);
+      const damage = damageIn(this.#log);
+      if (this.#log.failure !== undefined || damage !== undefined) this.#fail(this.#log.failure ?? error);
+      if (damage === undefined) this.#snapshotter.warnOf(error);
+      else this.#reportUnsaved(new Error(damage));
     }
   }
 
@@ -712,9 +714,6 @@ export class DiskStore implements Store {
   }
 }
 
-/** The system error codes for a full disk and for an exceeded quota. */
-const FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT']);
-
 /** Resolves with true if the write succeeds, and with false if the disk is full. Rejects for any other error. */
 async function hasRoom(write: Promise<void>): Promise<boolean> {
   try {
@@ -725,5 +724,3 @@ async function hasRoom(write: Promise<void>): Promise<boolean> {
     throw error;
   }
 }
-
-const isFull = (error: unknown): boolean => error instanceof Error && 'code' in error && FULL.has(error.code);

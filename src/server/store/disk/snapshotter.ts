@@ -3,14 +3,21 @@
  *
  * A snapshot is written to a temporary file in small slices, so that the server can handle requests in between. The
  * file is then renamed to `counters.json`, and only after that are old segments deleted. Until then the log still has
- * every change, so a failed snapshot is simply retried, and increments continue. The exception is a missing or
- * replaced data directory (see directory-check.ts). Each snapshot checks for that, and the store then refuses increments.
+ * every change, so a failed snapshot is simply retried, and increments continue. There are two exceptions, in which
+ * memory may hold the only copy of some counts:
+ *
+ * - The data directory is missing or replaced (see directory-check.ts). Each snapshot checks for that, and the store then
+ *   refuses increments.
+ * - An older segment has been deleted, or has another length. A failed snapshot then tells the operator how to save the
+ *   counts.
  */
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import { type Timer, pause } from '../../../common/runtime/clock.ts';
 import type { Counter } from '../counters.ts';
 import { partsOf } from '../../../common/crdt/counter-state.ts';
 import { asError } from '../../../common/runtime/error.ts';
+import { isFull } from '../../../common/runtime/files.ts';
+import { DirectoryError } from './directory-check.ts';
 import type { Snapshot } from './record.ts';
 import {
   SNAPSHOT_TEMPORARY,
@@ -19,7 +26,7 @@ import {
   snapshotSlices,
   writeTemporarySnapshot,
 } from './snapshot.ts';
-import { Truncation, type TruncationOptions } from './truncation.ts';
+import { damageIn, Truncation, type TruncationOptions } from './truncation.ts';
 
 interface SnapshotterOptions extends TruncationOptions {
   /** The size of the existing `counters.json` in bytes, or undefined if there is none. */
@@ -64,7 +71,8 @@ export class Snapshotter {
   #unplaced: Snapshot | undefined;
   /** The number of consecutive failed snapshots, which determines the backoff. */
   #failures = 0;
-  #hasWarned = false;
+  /** The file or the damage that the latest warning was about, or undefined if a snapshot has succeeded since then. */
+  #warnedOf: string | undefined;
   #closing = false;
   #written = 0;
 
@@ -141,12 +149,22 @@ export class Snapshotter {
     );
   }
 
-  /** Logs the first of a series of failed snapshots. The store reports a failure of the log itself. */
+  /**
+   * Logs the first of a series of failed snapshots, and the first that finds a damaged segment. The store reports a
+   * failure of the log itself, and a missing directory, in which all segments seem to be deleted.
+   */
   warnOf(error: unknown): void {
-    if (this.#hasWarned || error === this.#options.log.failure) return;
-    this.#hasWarned = true;
-    this.#options.warn(
-      `${SNAPSHOT_FILE} cannot be written (${asError(error).message}): trying again. No increments are lost, but the log grows until a snapshot succeeds`,
+    const { log, warn } = this.#options;
+    const damage = log.failure instanceof DirectoryError ? undefined : damageIn(log);
+    const subject = damage ?? SNAPSHOT_FILE;
+    if (subject === this.#warnedOf || (damage === undefined && error === log.failure)) return;
+    this.#warnedOf = subject;
+    const { message } = asError(error);
+    const remedy = isFull(error) ? 'free some space' : 'fix that error';
+    warn(
+      damage === undefined
+        ? `${SNAPSHOT_FILE} cannot be written (${message}): trying again. No increments are lost, but the log grows until a snapshot succeeds`
+        : `a snapshot has failed (${message}), and ${damage}, so the next start would fail: ${remedy}, or else stop the clients and download a backup with GET /backup before you stop the server`,
     );
   }
 
@@ -168,8 +186,8 @@ export class Snapshotter {
       throw error;
     }
     await log.checkDirectory();
-    if (this.#hasWarned) warn(`${SNAPSHOT_FILE} can be written again`);
-    this.#hasWarned = false;
+    if (this.#warnedOf !== undefined) warn(`${SNAPSHOT_FILE} can be written again`);
+    this.#warnedOf = undefined;
     // A rotation may have found the directory replaced since the last check began.
     if (log.failure === undefined) await onWritten();
   }

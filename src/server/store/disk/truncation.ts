@@ -83,7 +83,8 @@ export class Truncation {
    * when the snapshot began, or that the server is stopping. The room can have changed since then.
    */
   followsSnapshot(isWanted: boolean): boolean {
-    return !this.#checkOlderSegments() || ((isWanted || this.#isCheap()) && this.#checkRoom());
+    if (this.#options.log.doubtAboutOlder() !== undefined) return true;
+    return (isWanted || this.#isCheap()) && this.#checkRoom();
   }
 
   /** Switches to large records, also in a truncation that has already begun. Call this when the server stops. */
@@ -97,6 +98,7 @@ export class Truncation {
    */
   async removeBefore(end: number, { slices }: Snapshot): Promise<void> {
     const { idempotencyRecords, log } = this.#options;
+    const damage = damageIn(log);
     await this.#copyVisitors();
     const ids = idempotencyRecords.idsBefore(end);
     for (let segment = log.oldest; segment < end; segment++) {
@@ -106,6 +108,11 @@ export class Truncation {
       await log.checkDirectory();
       await log.removeBefore(segment + 1);
     }
+    // A truncation that fails needs other advice, which snapshotter.ts gives.
+    if (damage === undefined) return;
+    this.#warnOfDamage(
+      `${damage}, so the server has rewritten its log: keep cleaning jobs and other programs away from the data directory, or the next start can fail`,
+    );
   }
 
   /**
@@ -124,19 +131,6 @@ export class Truncation {
    */
   #isCheap(): boolean {
     return this.#bytesToCopy() < this.#options.minLogBytes / 2;
-  }
-
-  /** Returns whether the older segments can be relied on. Warns if something has deleted or changed one of them. */
-  #checkOlderSegments(): boolean {
-    const doubt = this.#options.log.doubtAboutOlder();
-    if (doubt?.kind === 'deleted' || doubt?.kind === 'resized') {
-      const finding =
-        doubt.kind === 'deleted' ? 'has been deleted or emptied' : 'has been shortened or extended';
-      this.#warnOfDamage(
-        `${segmentName(doubt.segment)} ${finding}, so the server is rewriting its log: keep cleaning jobs and other programs away from the data directory, or the next start can fail`,
-      );
-    }
-    return doubt === undefined;
   }
 
   /** Returns whether the disk may have room for the copy of the visitors. Warns if it has not. */
@@ -194,6 +188,17 @@ export class Truncation {
     }
     if (copies.size > 0) await append();
   }
+}
+
+/**
+ * Describes an older segment that has been deleted or has another length, or returns undefined if there is none. No server
+ * starts on such a log until a truncation has replaced the segment.
+ */
+export function damageIn(log: WriteAheadLog): string | undefined {
+  const doubt = log.doubtAboutOlder();
+  if (doubt === undefined || doubt.kind === 'unverified') return undefined;
+  const finding = doubt.kind === 'deleted' ? 'deleted or emptied' : 'shortened or extended';
+  return `${segmentName(doubt.segment)} has been ${finding}`;
 }
 
 /**

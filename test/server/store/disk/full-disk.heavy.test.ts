@@ -249,6 +249,118 @@ describe.each<[string, (sim: SimDiskStore) => unknown]>([
   });
 });
 
+/** Resolves with a store that has counted ten more, on a disk where its log can grow but no other file can be written. */
+async function withFailingSnapshots(code = 'ENOSPC'): Promise<SimDiskStore> {
+  const sim = await withFree(DISK_BYTES);
+  sim.files.before = async (operation) => {
+    if (/^append \S+\.tmp /.test(operation)) throw new DiskError(code);
+  };
+  expect(await sim.run(sim.add('other', 10))).toBe(10);
+  return sim;
+}
+
+const NO_LOSS = /No increments are lost/;
+const adviceOn = (finding: string) =>
+  expect.stringMatching(
+    `${OLDEST} has been ${finding}.*free some space.*stop the clients.*backup.*before you stop`,
+  );
+
+describe.each<[string, (files: MemoryFiles) => void]>([
+  ['deleted', (files) => files.delete(OLDEST)],
+  ['shortened', (files) => files.put(OLDEST, files.bytes(OLDEST).subarray(0, -1))],
+  [
+    'shortened or extended',
+    (files) => files.put(OLDEST, Buffer.concat([files.bytes(OLDEST), Buffer.from('x')])),
+  ],
+])('if an older segment has been %s, and the disk is full,', (finding, damage) => {
+  test('a stop whose snapshot fails ends in a failure, names the segment, and says that the counts are not saved', async () => {
+    const sim = await withFailingSnapshots();
+    damage(sim.files);
+    await stopped(sim);
+    expect(sim.store.failure).toBeDefined();
+    expect(sim.explanations.at(-1)).toContain('the counts were not saved');
+    expect(String(sim.failures.at(-1))).toContain(`${OLDEST} has been ${finding}`);
+    expect(sim.warnings).toEqual([]);
+  });
+
+  test('failed snapshots name the segment once, and say how to save the counts, while the store keeps counting', async () => {
+    const sim = await withFailingSnapshots();
+    damage(sim.files);
+    await trickle(sim, 120);
+    expect([sim.value('other'), sim.warnings]).toEqual([130, [adviceOn(finding)]]);
+    expect(sim.warnings.join()).not.toMatch(/rewrit|are lost/);
+  });
+
+  test('a failed snapshot names the segment although an earlier failure has been logged', async () => {
+    const sim = await withFailingSnapshots();
+    await trickle(sim, 60);
+    damage(sim.files);
+    await trickle(sim, 60);
+    expect(sim.warnings).toEqual([expect.stringMatching(NO_LOSS), adviceOn(finding)]);
+  });
+
+  test('a failed snapshot names the segment although the store already refuses increments', async () => {
+    const sim = await withFree(0);
+    expect(await sim.run(sim.add('other'))).not.toBe(1);
+    damage(sim.files);
+    sim.files.leaveFree(0);
+    await sim.pass(60_000);
+    expect(sim.warnings).toEqual([adviceOn(finding)]);
+    await stopped(sim);
+    expect(sim.explanations.at(-1)).toContain('the counts were not saved');
+  });
+
+  test('a snapshot whose truncation does not fit names the segment, and does not claim to rewrite the log', async () => {
+    const sim = await withFree(DISK_BYTES);
+    damage(sim.files);
+    sim.files.leaveFree(COPY_BYTES / 2);
+    await trickle(sim, 60);
+    expect(sim.warnings).toEqual([adviceOn(finding)]);
+  });
+
+  test('freeing space as advised lets a stop save every count and every visitor', async () => {
+    const sim = await withFailingSnapshots();
+    damage(sim.files);
+    await sim.pass(60_000);
+    sim.files.before = () => Promise.resolve();
+    const files = await stopped(sim);
+    expect([sim.store.failure, sim.failures]).toEqual([undefined, []]);
+    expect((await SimDiskStore.begin(files.clone(), options)).value('other')).toBe(10);
+    expect(await recounted(files)).toBe(0);
+  });
+});
+
+test('a snapshot that fails beside a deleted segment does not ask for space if the disk is not full', async () => {
+  const sim = await withFailingSnapshots('EIO');
+  sim.files.delete(OLDEST);
+  await sim.pass(60_000);
+  expect(sim.warnings).toEqual([expect.stringMatching(/EIO.*has been deleted.*: fix that error.*backup/)]);
+});
+
+test.each<[string, (files: MemoryFiles) => unknown]>([
+  ['are intact', () => {}],
+  [
+    'cannot be examined',
+    (files) =>
+      vi.spyOn(files, 'sizeOf').mockImplementation(() => {
+        throw new DiskError('EIO');
+      }),
+  ],
+])(
+  'a stop whose snapshot fails only warns if the segments %s, and the next start has every count',
+  async (_, prepare) => {
+    const sim = await withFailingSnapshots();
+    prepare(sim.files);
+    const files = await stopped(sim);
+    expect([sim.store.failure, sim.failures, sim.warnings]).toEqual([
+      undefined,
+      [],
+      [expect.stringMatching(NO_LOSS)],
+    ]);
+    expect((await SimDiskStore.begin(files, options)).value('other')).toBe(10);
+  },
+);
+
 test('a stop replaces the only segment if it has just been put back, although the disk reports too little room', async () => {
   const sim = await SimDiskStore.begin(new MemoryFiles(), options);
   await visit(sim, 0, 1000);
