@@ -9,6 +9,9 @@ import { openDirectory } from '../../../src/server/store/disk/system-files.ts';
 import { objectFrom } from '../../support/json.ts';
 import { temporaryDirectory } from '../../support/process/program.ts';
 import { startServer, unserved } from '../../support/process/server-process.ts';
+import { freePort } from '../../support/process/servers.ts';
+
+const COST = 'With another --data-dir, the server starts without any counts that this directory has';
 
 describe('a server that cannot start', () => {
   test('exits with status 1 and one log line that suggests --port if its port is in use', async () => {
@@ -32,9 +35,11 @@ describe('a server that cannot start', () => {
      * `nobody`. Any other user can be denied access by the permissions of its own files.
      */
     const user = isRoot ? 65_534 : process.getuid?.();
-    const runAsUser = (dataDir: string): SpawnSyncReturns<string> => {
+    const runAsUser = (
+      dataDir: string,
+      args = ['--port', '0', '--data-dir', dataDir, '--disable-discovery'],
+    ): SpawnSyncReturns<string> => {
       const env = { PATH: process.env['PATH'] };
-      const args = ['--port', '0', '--data-dir', dataDir, '--disable-discovery'];
       return spawnSync(join(shared, 'program/bin/g-counter-server'), args, {
         encoding: 'utf8',
         env,
@@ -65,7 +70,7 @@ describe('a server that cannot start', () => {
       if (file !== undefined) writeFileSync(join(path, file), '', { mode: 0 });
       chmodSync(path, mode);
       expect(messageOf(runAsUser(path))).toBe(
-        `the data directory ${path} cannot be used by user ${user}: ${join(path, file ?? '')} belongs to user ${process.getuid?.()}; run the server as the owner, or choose another directory with --data-dir`,
+        `the data directory ${path} cannot be used by user ${user}: ${join(path, file ?? '')} belongs to user ${process.getuid?.()}; run the server as the owner. ${COST}`,
       );
       chmodSync(path, 0o700);
     });
@@ -76,9 +81,30 @@ describe('a server that cannot start', () => {
       if (isRoot) chownSync(path, 65_534, 65_534);
       chmodSync(path, 0o555);
       expect(messageOf(runAsUser(path))).toBe(
-        `the data directory ${path} cannot be used: the permissions of ${path} deny access to its owner, user ${user}; change them, or choose another directory with --data-dir`,
+        `the data directory ${path} cannot be used: the permissions of ${path} deny access to its owner, user ${user}; change them. ${COST}`,
       );
       chmodSync(path, 0o700);
+    });
+
+    test('an import of a directory that its user may not write to does not suggest another directory', async () => {
+      const path = join(shared, 'imported');
+      mkdirSync(path, { mode: 0o555 });
+      const store = `etcd://127.0.0.1:${await freePort()}/likes`;
+      const { status, stderr } = runAsUser(path, ['import', '--from', path, '--store', store]);
+      expect([status, stderr]).toEqual([
+        1,
+        expect.stringMatching(/; (?:run the import as the owner|change them)\n$/),
+      ]);
+    });
+
+    test.each([
+      ['ENOSPC', 'is on a disk that is full; free some space'],
+      ['EDQUOT', 'is on a disk that is full; free some space'],
+      ['EROFS', 'is on a read-only file system; mount it for writing'],
+    ])('after %s, a server says what another directory costs, and an import suggests none', (code, why) => {
+      const error = Object.assign(new Error(code), { code, syscall: 'open' });
+      expect(dataDirError(error, 'data').message).toBe(`the data directory data ${why}. ${COST}`);
+      expect(dataDirError(error, 'data', 'import').message).toBe(`the data directory data ${why}`);
     });
 
     test.skipIf(!isRoot)(

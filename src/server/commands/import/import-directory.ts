@@ -46,7 +46,7 @@ const OLD_FORMAT =
 export async function importDirectory(from: string, options: EtcdCliOptions): Promise<void> {
   await checkIsThere(from);
   const explain = (error: unknown): never => {
-    throw dataDirError(error, from);
+    throw dataDirError(error, from, 'import');
   };
   const explainEtcd = (error: unknown): never => {
     if (error instanceof CopyImportedError) throw new Error(`${from}: ${error.message}`, { cause: error });
