@@ -16,8 +16,9 @@ Commands, which write their files to the current folder:
   save              saves a snapshot, and prints the name of its file
   export            stops the proxy, and writes $export_file
   restore SNAPSHOT  replaces the data, and leaves all containers stopped
-  merge EXPORT      merges an export, and then starts all containers
-  start             starts all containers
+  merge EXPORT      merges an export, gives $export_file a dated name,
+                    and then starts all containers
+  start             starts all containers, unless $export_file exists
   convert EXPORT    turns an export into a snapshot, and prints its name
   prune             deletes the old data that restores have kept
 
@@ -31,7 +32,10 @@ END
 
 program=${0##*/}
 default_project=g-counter-etcd
+# An increment between a restore and the merge of the export would be lost, because a merge keeps the larger of two
+# totals. So the export has this name until it is merged, and the script never starts the proxy while that name exists.
 export_file=counters-later.json
+merged_prefix=counters-merged-
 # etcd's own image has no shell, so the script uses the servers' image to work on the files in the volumes.
 server_image=g-counter
 # How often the script asks a starting server whether it is healthy, with a pause of a second after each attempt.
@@ -49,9 +53,26 @@ say() {
   printf '%s\n' "$@" >&4
 }
 
+# Prints each argument on a line of its own, and exits.
 fail() {
-  say "$program: $1"
+  problem=$1
+  shift
+  say "$program: $problem" "$@"
   exit 1
+}
+
+time_of() {
+  date -r "$1" '+%Y-%m-%d %H:%M %Z'
+}
+
+# Prints what the operator can do with an export that is not merged, because only the operator knows which is right.
+choices_for_export() {
+  cat <<END
+The file was written at $(time_of "$export_file"). $1, do one of these:
+  - Merge it with "merge $export_file", which also starts the proxy.
+  - Rename it if it is left from an earlier, finished restore, or if it has
+    a mistake that a restore undoes.
+END
 }
 
 # Runs a command, and only shows its output if it fails, because cron mails whatever a job prints.
@@ -67,8 +88,28 @@ signal=        # The signal that has interrupted the script.
 unfinished=    # The file that the script is writing.
 prepared=      # The folder in each volume that holds new data which is not in use yet.
 stopped=       # The containers that have to run again if the script fails.
+stopped_proxy= # The proxy's container, which also has to run again, unless there is an export.
 spare_project= # The temporary project of `convert`.
 advice=        # What the operator has to know if the script fails now.
+
+start_what_was_stopped() {
+  if [ -e "$export_file" ]; then
+    next_step="The proxy stays stopped while $export_file exists.
+You can go on with \"restore\".
+$(choices_for_export 'To give up')
+After renaming it, run \"start\"."
+    advice=${advice:+$advice$newline}$next_step
+    set -- $stopped
+  else
+    next_step='Run "start".'
+    set -- $stopped $stopped_proxy
+  fi
+  [ $# != 0 ] || return 0
+  # Docker goes on with a stop whose client was interrupted, and ignores a start until that stop is complete.
+  if ! quietly docker stop "$@" || ! quietly docker start "$@"; then
+    advice="No count has changed, but some containers are stopped.$newline$next_step"
+  fi
+}
 
 clean_up() {
   status=$?
@@ -83,12 +124,7 @@ clean_up() {
   for container in $(docker ps --all --quiet --filter "label=$label"); do
     docker rm --force --volumes "$container" > /dev/null 2>&1
   done
-  if [ "$status" != 0 ] && [ -n "$stopped" ]; then
-    # Docker goes on with a stop whose client was interrupted, and ignores a start until that stop is complete.
-    if ! quietly docker stop $stopped || ! quietly docker start $stopped; then
-      advice="No count has changed, but some containers are stopped. Run \"start\"."
-    fi
-  fi
+  [ "$status" = 0 ] || [ -z "$stopped$stopped_proxy" ] || start_what_was_stopped
   [ -z "$prepared" ] || quietly in_volumes 'rm -rf ./*/"$1"' "$prepared" < /dev/null
   [ -z "$spare_project" ] || quietly compose down --volumes
   rm -rf "$scratch" ${unfinished:+"$unfinished"}
@@ -137,6 +173,11 @@ stop_services() {
   [ $# != 0 ] || return 0
   stopped="$* $stopped"
   quietly docker stop "$@" || fail "could not stop the containers"
+}
+
+stop_proxy() {
+  stopped_proxy=$(container_of proxy)
+  [ -z "$stopped_proxy" ] || quietly docker stop $stopped_proxy || fail "could not stop the proxy"
 }
 
 # Runs a temporary container. The label lets clean_up remove it. Docker must not log its output, which can be a snapshot.
@@ -360,7 +401,7 @@ replace_data() {
   # From here on, clean_up must neither start the containers nor delete the folder, which receives the old data.
   advice='The restore may be incomplete, and all containers are stopped. Repeat it.'
   folder=$prepared
-  stopped='' prepared=''
+  stopped='' stopped_proxy='' prepared=''
   quietly in_volumes '
     for member in *; do
       mv "$member/member" "$member/$1/old"
@@ -382,10 +423,10 @@ restore() {
   open_input "$1"
   find_volumes
   prepare_data "$1"
-  advice='Nothing has been restored, and no count has changed.'
+  advice='This attempt has restored nothing, and has changed no count.'
   echo 'The snapshot is complete. Stopping the servers.'
   # The servers stop before the present state is saved, so that the snapshot has every acknowledged increment.
-  stop_services proxy
+  stop_proxy
   # shellcheck disable=SC2046 # The output is a list.
   stop_services $(echo "$services" | grep -v -x -F "$members")
   save_present_state
@@ -408,9 +449,15 @@ prune() {
 
 # ---- Exports
 
+# Fails if the current folder has an export that is not merged. $1 is the last line of the message.
+refuse_unmerged_export() {
+  [ ! -e "$export_file" ] ||
+    fail "$export_file exists, and may have counts that etcd lacks" "$(choices_for_export 'To go on')" "$1"
+}
+
 export_counts() {
   # Whatever can fail at once is checked while the proxy still runs.
-  [ ! -e "$export_file" ] || fail "$export_file exists: rename it, unless it is the export that you need"
+  refuse_unmerged_export 'Afterwards, export again, because that file may lack the latest counts.'
   begin_file || fail "cannot write to $PWD: run this in another folder"
   find_member_with_quorum || fail "etcd has no quorum, which an export needs: start it, or try \"save --without-quorum\" instead"
   server=
@@ -420,7 +467,7 @@ export_counts() {
   [ -n "$server" ] || fail "no server is running, which an export needs: use \"save\""
 
   # An increment after the export would be lost in the restore.
-  stop_services proxy
+  stop_proxy
   # A running server has the version that wrote the store, even if the image has been built again since.
   docker exec "$server" sh -c 'exec node bin/g-counter-server export --store "$STORE"' > "$unfinished" ||
     fail "could not export the counts"
@@ -474,6 +521,7 @@ merge_export() {
 }
 
 start() {
+  refuse_unmerged_export 'After renaming it, run "start" again.'
   echo 'Starting all containers.'
   quietly compose up --detach || fail "could not start the containers"
   for service in $servers; do
@@ -482,12 +530,37 @@ start() {
   echo 'All containers are running. Read a counter that you know.'
 }
 
+# Fails if $1 is missing because a merge has renamed it. The script does not merge the dated file unasked, because that
+# file can have a mistake which a restore has undone since.
+refuse_repeated_merge() {
+  [ "${1##*/}" = "$export_file" ] && [ ! -e "$1" ] || return 0
+  # The shell sorts the names, so the last one belongs to the latest merge.
+  for merged in "${1%"$export_file"}$merged_prefix"*.json; do :; done
+  [ ! -e "$merged" ] || fail "$export_file is gone: the latest merge renamed it to" \
+    "  $merged" \
+    "That export was written at $(time_of "$merged")." \
+    'If you have restored a snapshot since, merge that file, unless it has a mistake' \
+    'that the restore undoes. Otherwise, run "start" if containers are stopped.'
+}
+
+# shellcheck disable=SC3013 # Every sh in use has -ef, which also recognizes a file by another path or through a link.
 merge() {
+  [ "$1" -ef "$export_file" ] ||
+    refuse_unmerged_export 'Afterwards, repeat this command if you still need the other file.'
+  refuse_repeated_merge "$1"
   read_export "$1"
   advice='Repeat the merge before any client counts.'
   merge_export
   advice=
   echo 'The export is merged.'
+  if [ "$1" -ef "$export_file" ]; then
+    merged=$merged_prefix$(date -u +%Y%m%dT%H%M%SZ)-$run_id.json
+    mv "$export_file" "$merged" || fail "$export_file is merged, but could not be renamed" \
+      'Rename it yourself and run "start", or run "start" in another folder.'
+    echo "Its name is now $merged"
+    echo 'If you go on to restore another snapshot, merge that file or a newer export.'
+  fi
+  advice='The export is merged, so you only have to run "start".'
   start
 }
 

@@ -1,0 +1,179 @@
+/** Runs deploy/etcd-backup.sh against a mock of Docker. manual.containers.test.ts runs it with real containers. */
+import { readFileSync, utimesSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { DEFAULT_PROJECT, EXPORT, MockDocker, SNAPSHOT } from '../support/process/mock-docker.ts';
+
+const LATER = 'counters-later.json';
+const DATED = /^counters-merged-\d{8}T\d{6}Z-\w+\.json$/;
+const CTRL_C = "trap '' INT; kill -INT 0";
+
+/** Returns a running stack, with the snapshot `backup.db` in the current folder. */
+function stack(shell?: string): MockDocker {
+  const docker = new MockDocker(shell).addContainers();
+  writeFileSync(join(docker.folder, 'backup.db'), SNAPSHOT);
+  return docker;
+}
+
+/** Returns a stack whose proxy is in the given state, with an export of 4 March 2026 in the current folder. */
+function stackWithExport(proxy = 'stopped', shell?: string): MockDocker {
+  const docker = stack(shell).addContainers(DEFAULT_PROJECT, ['proxy'], proxy);
+  const time = new Date('2026-03-04T05:06:07Z');
+  writeFileSync(join(docker.folder, LATER), EXPORT);
+  utimesSync(join(docker.folder, LATER), time, time);
+  return docker;
+}
+
+const datedFilesOf = (docker: MockDocker): string[] => docker.files().filter((name) => DATED.test(name));
+
+/** Expects that the commands fail, change nothing, and print lines that fit a terminal. Resolves with the message. */
+async function refusalOf(docker: MockDocker, commands: string): Promise<string> {
+  const before = [docker.files(), docker.changes()];
+  const { status, stdout, stderr } = await docker.run(commands);
+  expect([status, stdout]).toEqual([1, '']);
+  expect([docker.files(), docker.changes()]).toEqual(before);
+  expect(stderr.split('\n').filter((line) => line.length > 80)).toEqual([]);
+  return stderr.replaceAll(/\s+/g, ' ');
+}
+
+// Shells differ in their built-in commands and in how they run traps, and the `sh` of macOS is bash.
+describe.each(['sh', 'bash'])(`under %s, while ${LATER} is in the current folder`, (shell) => {
+  test.each([
+    ['start', 'script start', 'run "start"'],
+    ['export', 'script export', 'export again'],
+    ['the merge of a copy', `cp ${LATER} ../copy.json && script merge ../copy.json`, 'repeat this command'],
+    ['the merge of a namesake', `cp ${LATER} .. && script merge ../${LATER}`, 'repeat this command'],
+    ['the merge of a pipe', `cat ${LATER} | script merge /dev/stdin`, 'repeat this command'],
+  ])(
+    "%s changes nothing, shows the file's time, and offers to merge or rename it",
+    async (_, commands, next) => {
+      const message = await refusalOf(stackWithExport('stopped', shell), commands);
+      expect(message).toContain('2026-03-04 05:06 UTC');
+      expect(message).toContain(`"merge ${LATER}"`);
+      expect(message).toMatch(
+        /Rename it if .* an earlier, finished restore, or .* a mistake that a restore undoes/,
+      );
+      expect(message).toContain(next);
+    },
+  );
+
+  test('Ctrl-C just after the export has got its name leaves the proxy stopped, and says so', async () => {
+    const docker = stack(shell);
+    docker.replace('sync', `[ "$1" != . ] || { ${CTRL_C}; }`);
+    const { stderr } = await docker.run('script export');
+    expect([docker.files(), docker.isRunning('proxy')]).toEqual([['backup.db', LATER], false]);
+    expect(stderr).toMatch(/interrupted.*The proxy stays stopped/s);
+  });
+
+  test('an interrupted restore starts the servers again, but not the proxy that it has stopped', async () => {
+    const docker = stackWithExport('running', shell);
+    const { stderr } = await docker.run('script restore backup.db', {
+      MOMENT: 'snapshot save',
+      EVENT: CTRL_C,
+    });
+    expect([docker.isRunning('server-1'), docker.isRunning('proxy')]).toEqual([true, false]);
+    expect(stderr).toContain(`"merge ${LATER}"`);
+  });
+});
+
+describe(`the name ${LATER}`, () => {
+  test.each([
+    ['its name', `script merge ${LATER}`],
+    ['a relative path', `script merge ./${LATER}`],
+    ['an absolute path', `script merge "$PWD/${LATER}"`],
+    ['a symbolic link', `ln -s backups/${LATER} ../link && script merge ../link`],
+  ])(
+    'becomes a dated name when the export is merged through %s, and the proxy starts',
+    async (_, commands) => {
+      const docker = stackWithExport();
+      const { status, stdout } = await docker.run(commands);
+      const [dated = 'missing'] = datedFilesOf(docker);
+      expect([status, docker.files(), docker.isRunning('proxy')]).toEqual([0, ['backup.db', dated], true]);
+      expect(stdout).toContain(dated);
+      expect(readFileSync(join(docker.folder, dated), 'utf8')).toBe(EXPORT);
+      expect(docker.changes()).toMatch(/merged .*777.*running \S+proxy/s);
+    },
+  );
+
+  test('stays after a failed merge, which does not start the proxy', async () => {
+    const docker = stackWithExport();
+    const { status } = await docker.run(`script merge ${LATER}`, {
+      MOMENT: 'merge /dev/stdin',
+      EVENT: 'exit 1',
+    });
+    expect([status, docker.files(), docker.isRunning('proxy')]).toEqual([1, ['backup.db', LATER], false]);
+  });
+
+  test('stays after convert, so that going back can still merge the export', async () => {
+    const docker = stackWithExport();
+    expect(await docker.run(`script convert ${LATER}`)).toMatchObject({ status: 0 });
+    expect([docker.files().includes(LATER), docker.isRunning('proxy')]).toEqual([true, false]);
+  });
+
+  test('keeps the proxy stopped if the merge cannot rename the file, and the message says what to do', async () => {
+    const docker = stackWithExport();
+    // Root can rename a file even in a read-only folder.
+    docker.replace('mv', 'exit 1');
+    const { status, stderr } = await docker.run(`script merge ${LATER}`);
+    expect([status, docker.isRunning('proxy')]).toEqual([1, false]);
+    expect(stderr).toMatch(/is merged, but .*"start" in another folder/s);
+  });
+
+  test('is gone if only the start after the merge fails, and the message says to run start', async () => {
+    const docker = stackWithExport();
+    const fault = { MOMENT: 'up --detach', EVENT: 'case $call in *server-1*) ;; *) exit 1 ;; esac' };
+    const { status, stderr } = await docker.run(`script merge ${LATER}`, fault);
+    expect([status, docker.files().includes(LATER)]).toEqual([1, false]);
+    expect(stderr).toMatch(/is merged.*"start"/s);
+    expect(await docker.run('script start')).toMatchObject({ status: 0 });
+  });
+
+  test('is free for the next export, and two merges in one second keep both files', async () => {
+    const docker = stack();
+    docker.replace('date', 'echo 20270102T030405Z');
+    const round = `script export && script merge ${LATER}`;
+    expect(await docker.run(`${round} && ${round}`)).toMatchObject({ status: 0 });
+    expect(datedFilesOf(docker)).toHaveLength(2);
+  });
+
+  test.each([LATER, `./${LATER}`])(
+    'leads to the dated file of the latest merge if "merge %s" is repeated',
+    async (path) => {
+      const docker = stackWithExport();
+      const older = 'counters-merged-20200102T030405Z-zzzzzzzz.json';
+      await docker.run(`script merge ${LATER}`);
+      const [dated = 'missing'] = datedFilesOf(docker);
+      writeFileSync(join(docker.folder, older), '{}');
+      const message = await refusalOf(docker, `script merge ${path}`);
+      expect(message).toContain(dated);
+      expect(message).not.toContain(older);
+    },
+  );
+
+  test('is reported as unreadable if nothing has been merged in the folder', async () => {
+    const { status, stderr } = await stack().run(`script merge ${LATER}`);
+    expect([status, stderr]).toEqual([1, expect.stringContaining('cannot read this file')]);
+  });
+});
+
+test.each(['mine.json', 'counters-merged-20200102T030405Z-abcdefgh.json', `../${LATER}`])(
+  'a merge of %s leaves that file alone, and starts the proxy',
+  async (path) => {
+    const docker = stackWithExport();
+    const { status } = await docker.run(`mv ${LATER} ${path} && script merge ${path} && test -e ${path}`);
+    expect([status, docker.isRunning('proxy')]).toEqual([0, true]);
+  },
+);
+
+test('an interrupted restore without an export starts the proxy again', async () => {
+  const docker = stack();
+  await docker.run('script restore backup.db', { MOMENT: 'snapshot save', EVENT: CTRL_C });
+  expect(docker.changes()).toMatch(/stopped \S+proxy.*running \S+proxy\n$/s);
+});
+
+test('a restore that fails while it replaces the data starts no container', async () => {
+  const docker = stack();
+  const { stderr } = await docker.run('script restore backup.db', { MOMENT: '/old"', EVENT: 'exit 1' });
+  expect(stderr).toContain('may be incomplete');
+  expect(docker.changes()).not.toContain('running');
+});
