@@ -259,6 +259,42 @@ find_survivor() {
   [ "$latest" != 0 ]
 }
 
+# This program prints what its input is. A snapshot ends with the SHA-256 hash of the rest of the file, which the
+# program prints too.
+classify_snapshot='
+  const { createHash } = require("node:crypto");
+  const HASH_BYTES = 32;
+
+  async function classify(input) {
+    const hash = createHash("sha256");
+    let start;
+    let end = Buffer.alloc(0);
+    for await (const chunk of input) {
+      start ??= chunk.toString("utf8", 0, 16);
+      const bytes = Buffer.concat([end, chunk]);
+      hash.update(bytes.subarray(0, -HASH_BYTES));
+      end = bytes.subarray(-HASH_BYTES);
+    }
+    if (/^\s*(\{|key,value)/.test(start ?? "")) return "export";
+    const digest = hash.digest("hex");
+    return digest === end.toString("hex") ? `snapshot ${digest}` : "damaged";
+  }
+
+  classify(process.stdin).then(console.log);
+'
+
+# Runs the JavaScript program $1 in a temporary container, with this function's input.
+run_node() {
+  run_container --rm --interactive --network none --entrypoint node "$server_image" -e "$1"
+}
+
+# Some versions of Docker cut a container's output short and still exit with 0, so the script checks each file that it
+# has received. A check only passes if it prints its verdict, so it fails if its own output is cut off too.
+report_incomplete_output() {
+  say "The $1 that Docker has delivered is incomplete. Try again. If this" \
+    'happens again, check that this folder has free space, and update Docker.'
+}
+
 # Creates `unfinished` in the current folder. Only a complete file gets the name of a backup.
 begin_file() {
   unfinished=$(mktemp unfinished.XXXXXX 2> /dev/null)
@@ -280,7 +316,12 @@ save_snapshot() {
       --entrypoint etcdctl "$etcd_image" snapshot save /snapshot/db &&
     run_container --rm --volumes-from "$label" --user 0 --network none --entrypoint cat "$server_image" \
       /snapshot/db > "$unfinished" &&
-    finish_file "$snapshot" || return 1
+    verdict=$(run_node "$classify_snapshot" < "$unfinished") || return 1
+  if [ "${verdict%% *}" != snapshot ]; then
+    report_incomplete_output snapshot
+    return 1
+  fi
+  finish_file "$snapshot" || return 1
   [ -z "$survivor" ] || say "etcd has no quorum. The snapshot of $survivor may lack the latest increments."
 }
 
@@ -305,32 +346,6 @@ open_input() {
   exec 3< "$1"
 }
 
-# This program prints what the file in its argument is. A snapshot ends with the SHA-256 hash of the rest of the file,
-# which the program prints too.
-classify_snapshot='
-  const { createHash } = require("node:crypto");
-  const { createReadStream, openSync, readSync, statSync } = require("node:fs");
-  const HASH_BYTES = 32;
-
-  function bytesAt(path, position, length) {
-    const bytes = Buffer.alloc(length);
-    readSync(openSync(path), bytes, 0, length, position);
-    return bytes;
-  }
-
-  async function classify(path) {
-    if (/^\s*(\{|key,value)/.test(bytesAt(path, 0, 16).toString())) return "export";
-    const length = statSync(path).size - HASH_BYTES;
-    if (length <= 0) return "damaged";
-    const hash = createHash("sha256");
-    for await (const chunk of createReadStream(path, { end: length - 1 })) hash.update(chunk);
-    const digest = hash.digest("hex");
-    return digest === bytesAt(path, length, HASH_BYTES).toString("hex") ? `snapshot ${digest}` : "damaged";
-  }
-
-  classify(process.argv[1]).then(console.log);
-'
-
 # Checks the snapshot, and builds each member's new data from it, in the folder `prepared` beside the old data.
 prepare_data() {
   prepared=restore-$(date -u +%Y%m%dT%H%M%SZ)-$run_id
@@ -346,14 +361,14 @@ prepare_data() {
       mkdir "$member/$1"
     done
     cat > "$2"
-    record="$(node -e "$3" "$2") $4"
+    record="$(node -e "$3" < "$2") $4"
     if grep -qsxF "$record" ./*/restore-*/finished; then echo repeated; else echo "$record"; fi' \
     "$prepared" "$copy" "$classify_snapshot" "${1##*/}" <&3) || fail "could not copy $1 to the volumes"
   case $record in
     snapshot*) ;;
     repeated) fail "$1 has already been restored: if you have just done that, go on with \"merge\" or \"start\". To restore it again, rename it" ;;
     export*) fail "$1 is an export: if it is JSON, make a snapshot of it with \"convert\"" ;;
-    *) fail "$1 is cut off, damaged or not a snapshot: use another copy" ;;
+    *) fail "$1 is cut off, damaged or not a snapshot" 'If it is compressed, unpack it. Otherwise, use another copy.' ;;
   esac
 
   container=$(container_of "${members%%"$newline"*}" --all)
@@ -455,6 +470,15 @@ refuse_unmerged_export() {
     fail "$export_file exists, and may have counts that etcd lacks" "$(choices_for_export 'To go on')" "$1"
 }
 
+is_complete_export() {
+  verdict=$(run_node '
+    try {
+      JSON.parse(require("node:fs").readFileSync(0));
+      console.log("complete");
+    } catch {}' < "$1") || fail "could not check the export"
+  [ "$verdict" = complete ]
+}
+
 export_counts() {
   # Whatever can fail at once is checked while the proxy still runs.
   refuse_unmerged_export 'Afterwards, export again, because that file may lack the latest counts.'
@@ -471,6 +495,10 @@ export_counts() {
   # A running server has the version that wrote the store, even if the image has been built again since.
   docker exec "$server" sh -c 'exec node bin/g-counter-server export --store "$STORE"' > "$unfinished" ||
     fail "could not export the counts"
+  if ! is_complete_export "$unfinished"; then
+    report_incomplete_output export
+    fail "could not export the counts"
+  fi
   finish_file "$export_file" || fail "could not write $export_file"
   echo "The counts are in $export_file. The proxy stays stopped."
 }
@@ -480,12 +508,7 @@ read_export() {
   [ -r "$merge_script" ] || fail "$merge_script is missing: give --file the Compose file in your clone"
   open_input "$1"
   cat <&3 > "$scratch/export"
-  verdict=$(run_container --rm --interactive --network none --entrypoint node "$server_image" -e '
-    try {
-      JSON.parse(require("node:fs").readFileSync(0));
-      console.log("complete");
-    } catch {}' < "$scratch/export")
-  [ "$verdict" = complete ] || fail "$1 is cut off or not a JSON export: use another file"
+  is_complete_export "$scratch/export" || fail "$1 is cut off or not a JSON export: use another file"
 }
 
 # Waits until the server $1 is healthy, and sets `server` to its container. The older Compose has no --wait.

@@ -1,5 +1,5 @@
 /** Runs deploy/etcd-backup.sh against a mock of Docker. manual.containers.test.ts runs it with real containers. */
-import { readFileSync, utimesSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { DEFAULT_PROJECT, EXPORT, MockDocker, SNAPSHOT } from '../support/process/mock-docker.ts';
@@ -176,4 +176,70 @@ test('a restore that fails while it replaces the data starts no container', asyn
   const { stderr } = await docker.run('script restore backup.db', { MOMENT: '/old"', EVENT: 'exit 1' });
   expect(stderr).toContain('may be incomplete');
   expect(docker.changes()).not.toContain('running');
+});
+
+describe('if Docker cuts the output of a container short and exits with 0', () => {
+  test.each([0, 8192, SNAPSHOT.length - 1])('save fails, and leaves no file of %i bytes', async (bytes) => {
+    const docker = stack();
+    const exit = await docker.run('script save', { OUTPUT_BYTES: `${bytes}` });
+    expect(exit).toEqual({ status: 1, stdout: '', stderr: expect.stringContaining('incomplete') });
+    expect(docker.files()).toEqual(['backup.db']);
+  });
+
+  test('convert fails, and leaves no snapshot', async () => {
+    const docker = stackWithExport();
+    const exit = await docker.run(`script convert ${LATER}`, { OUTPUT_BYTES: '8192' });
+    expect([exit.status, exit.stdout, docker.files()]).toEqual([1, '', ['backup.db', LATER]]);
+  });
+
+  test('a restore warns, and neither keeps nor names a snapshot for undoing it', async () => {
+    const docker = stack();
+    const { status, stdout, stderr } = await docker.run('script restore backup.db', { OUTPUT_BYTES: '8192' });
+    expect([status, docker.files()]).toEqual([0, ['backup.db']]);
+    expect(stdout).not.toContain('undo');
+    expect(stderr).toContain('The present state could not be saved');
+  });
+
+  test.each([
+    [0, 'running'],
+    [EXPORT.length - 1, 'running'],
+    [10, 'stopped'],
+  ])('export fails, leaves no file of %i bytes, and leaves a %s proxy as it was', async (bytes, proxy) => {
+    const docker = stack().addContainers(DEFAULT_PROJECT, ['proxy'], proxy);
+    const exit = await docker.run('script export', { OUTPUT_BYTES: `${bytes}` });
+    expect(exit).toEqual({ status: 1, stdout: '', stderr: expect.stringContaining('incomplete') });
+    expect([docker.files(), docker.isRunning('proxy')]).toEqual([['backup.db'], proxy === 'running']);
+  });
+
+  test.each(['save', 'export'])('%s fails if the answer of its check is lost', async (command) => {
+    const docker = stack();
+    const { status } = await docker.run(`script ${command}`, {
+      MOMENT: '--entrypoint node',
+      EVENT: 'exit 0',
+    });
+    expect([status, docker.files()]).toEqual([1, ['backup.db']]);
+  });
+});
+
+test('save prints only the name of a file that has the whole snapshot', async () => {
+  const docker = new MockDocker().addContainers();
+  const exit = await docker.run('script save');
+  const [name = ''] = docker.files();
+  expect(exit).toEqual({ status: 0, stdout: `${name}\n`, stderr: '' });
+  expect(readFileSync(join(docker.folder, name)).equals(SNAPSHOT)).toBe(true);
+});
+
+test('export works without docs/merge-export.mjs', async () => {
+  const docker = stack();
+  rmSync(join(docker.clone, 'docs'), { recursive: true });
+  expect(await docker.run(`script export > /dev/null && cat ${LATER}`)).toMatchObject({
+    status: 0,
+    stdout: EXPORT,
+  });
+});
+
+test('the refusal of a compressed snapshot says to unpack it', async () => {
+  const docker = stack();
+  await docker.run('gzip backup.db');
+  expect(await refusalOf(docker, 'script restore backup.db.gz')).toMatch(/compressed, unpack it/);
 });
