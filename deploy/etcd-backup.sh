@@ -612,6 +612,38 @@ convert() {
 
 # ---- Settings
 
+# Succeeds if the project has a container or a volume of any member. After `docker compose down`, only volumes are left.
+has_etcd() {
+  for member in $members; do
+    [ -z "$(container_of "$member" --all)" ] || return 0
+    # A volume can have a name of its own, and one that has been copied from another machine lacks Compose's labels.
+    [ -z "$(docker volume ls --quiet --filter "label=com.docker.compose.project=$project" \
+      --filter "label=com.docker.compose.volume=$member")" ] || return 0
+    ! docker volume inspect "${project}_$member" > /dev/null 2>&1 || return 0
+  done
+  return 1
+}
+
+# Prints the projects that have a container of the service $1.
+projects_with() {
+  docker ps --all --filter "label=com.docker.compose.service=$1" --format '{{.Label "com.docker.compose.project"}}'
+}
+
+# A stack that was started without a name runs as the project `deploy`. If the script created the default project beside
+# it, every later `save` would store the counts of the wrong stack.
+refuse_second_stack() {
+  ! has_etcd || return 0
+  with_etcd=$(projects_with etcd-1)
+  with_server=$(projects_with server-1)
+  # A `convert` that is running, or has been killed, has a temporary project.
+  others=$(echo "$with_etcd" | grep -x -F "$with_server" | grep -v -E -e '-spare-[a-z0-9]{8}$' | sort -u)
+  [ -z "$others" ] || fail "the default project has no etcd, but another project has" \
+    'To use the stack that exists, add its option, also in your crontab:' \
+    "$(printf '  --project-name %s\n' $others)" \
+    'Only to create a second stack, with counts of its own, add:' \
+    "  --project-name $project"
+}
+
 # Prints the folder of this script, after following symbolic links. Older versions of macOS lack `readlink -f`.
 own_folder() (
   path=$0
@@ -625,6 +657,7 @@ newline='
 '
 compose_file=$(own_folder)/compose.etcd.yaml
 project=$default_project
+is_project_named=no
 without_quorum=no
 survivor=
 command=
@@ -643,7 +676,7 @@ while [ $# != 0 ]; do
       ;;
     --file | --project-name)
       [ -n "${2:-}" ] || fail "$1 needs a value"
-      if [ "$1" = --file ]; then compose_file=$2; else project=$2; fi
+      if [ "$1" = --file ]; then compose_file=$2; else project=$2 is_project_named=yes; fi
       shift
       ;;
     --without-quorum) without_quorum=yes ;;
@@ -689,6 +722,8 @@ if ! members=$(echo "$services" | grep -E '^etcd-[0-9]+$') ||
   ! servers=$(echo "$services" | grep -E '^server-[0-9]+$'); then
   fail "$compose_file lacks the services of compose.etcd.yaml: check --file"
 fi
+
+[ "$is_project_named" = yes ] || [ "$command" = convert ] || refuse_second_stack
 
 case $command in
   save) save ;;

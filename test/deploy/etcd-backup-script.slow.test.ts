@@ -243,3 +243,75 @@ test('the refusal of a compressed snapshot says to unpack it', async () => {
   await docker.run('gzip backup.db');
   expect(await refusalOf(docker, 'script restore backup.db.gz')).toMatch(/compressed, unpack it/);
 });
+
+describe('without --project-name', () => {
+  /** Returns a machine whose only stack is the project `deploy`. */
+  const otherStack = (state?: string): MockDocker =>
+    new MockDocker().addContainers('deploy', ['etcd-1', 'server-1'], state);
+
+  test.each(['save', 'export', 'restore ../snapshot', 'merge ../export', 'start', 'prune'])(
+    '"%s" refuses if only another project has a stack, and shows the flag for each project',
+    async (command) => {
+      const message = await refusalOf(otherStack(), `script ${command}`);
+      expect(message).toContain('--project-name deploy ');
+      expect(message).toContain(`--project-name ${DEFAULT_PROJECT} `);
+    },
+  );
+
+  test.each([
+    ['the other stack is stopped', () => otherStack('stopped')],
+    ['the default project only has a proxy', () => otherStack().addContainers(DEFAULT_PROJECT, ['proxy'])],
+    [
+      'the default project only has a volume of another service',
+      () => otherStack().addVolume(`${DEFAULT_PROJECT}_grafana`, `${DEFAULT_PROJECT}.grafana`),
+    ],
+    ['only the other project has volumes', () => otherStack().addVolume('deploy_etcd-1', 'deploy.etcd-1')],
+  ])('start refuses even if %s', async (_, machine) => {
+    expect(await refusalOf(machine(), 'script start')).toContain('--project-name deploy ');
+  });
+
+  test('the refusal shows every other stack, even one with "spare" in its name', async () => {
+    const message = await refusalOf(otherStack().addContainers('my-spare-stack'), 'script start');
+    expect(message).toMatch(/--project-name deploy .*--project-name my-spare-stack /);
+  });
+
+  test.each([
+    ['the machine has no containers', () => new MockDocker()],
+    [
+      'the default project has a stopped container of one member',
+      () => otherStack().addContainers(DEFAULT_PROJECT, ['etcd-3'], 'stopped'),
+    ],
+    [
+      'the default project has the volume of one member, under a name of its own',
+      () => otherStack().addVolume('counts', `${DEFAULT_PROJECT}.etcd-2`),
+    ],
+    [
+      'the volume of one member has been copied to the machine, without the labels of Compose',
+      () => otherStack().addVolume(`${DEFAULT_PROJECT}_etcd-2`, ''),
+    ],
+    [
+      'etcd-1 and server-1 belong to two different projects',
+      () => new MockDocker().addContainers('db', ['etcd-1']).addContainers('db-2', ['server-1']),
+    ],
+    [
+      'the other stack is left from a killed convert',
+      () => new MockDocker().addContainers('deploy-spare-a1b2c3d4', ['etcd-1', 'server-1']),
+    ],
+  ])('start uses the default project if %s', async (_, machine) => {
+    const docker = machine();
+    expect(await docker.run('script start')).toMatchObject({ status: 0 });
+    expect(docker.isRunning('proxy')).toBe(true);
+  });
+
+  test('convert works although only another project has a stack', async () => {
+    expect(await otherStack().run('script convert ../export')).toMatchObject({ status: 0 });
+  });
+
+  test.each([
+    `--project-name ${DEFAULT_PROJECT}`,
+    `--project-name=${DEFAULT_PROJECT}`,
+    '--project-name third',
+  ])('a refused start creates a second stack once it gets %s', async (flag) => {
+    expect(await otherStack().run(`script start ${flag}`)).toMatchObject({ status: 0 });
+  });
+});

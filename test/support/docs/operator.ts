@@ -60,6 +60,9 @@ export class Operator {
     for (const path of paths.flat()) cpSync(path, join(this.directory, path), { recursive: true });
     for (const path of [...COMPOSE_FILES, ETCD_SCRIPT])
       this.write(path, this.#renamed(readFileSync(path, 'utf8')));
+    // The script looks for other stacks on etcd, and would refuse to create one if it found the developer's own.
+    const ownProjectsOnly = `--filter name=${this.#prefix} $&`;
+    this.write(ETCD_SCRIPT, this.read(ETCD_SCRIPT).replace("--format '{{.Label", ownProjectsOnly));
     chmodSync(join(this.directory, ETCD_SCRIPT), statSync(ETCD_SCRIPT).mode);
   }
 
