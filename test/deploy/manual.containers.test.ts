@@ -198,6 +198,9 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
     }
 
     const undoFileIn = (output: string) => /^To undo this restore, restore (.+)$/m.exec(output)?.[1] ?? '';
+    const mergedFileIn = (output: string) => /counters-merged-\S+/.exec(output)?.[0] ?? '';
+    /** Returns an event that acts like a Docker which cuts a container's output short, and exits with 0. */
+    const cutOutputAt = (bytes: number) => `PATH=\${PATH#*:}; docker "$@" | head -c ${bytes}; exit 0`;
 
     test('a restore keeps the visitors, a mistake changes nothing, and an undone restore has every earlier increment', async () => {
       const started = await start(ON_ETCD);
@@ -244,6 +247,9 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       });
       await operator.follow(RESTORE_SNAPSHOT, { backup });
       const whole = operator.read('counters-later.json');
+      for (const command of [`${ETCD_SCRIPT} start`, EXPORT])
+        expect((await operator.attempt(command)).stderr).toContain('counters-later.json exists');
+      expect(operator.read('counters-later.json')).toBe(whole);
       operator.write('counters-later.json', whole.slice(0, -10));
       expect((await operator.attempt(MERGE)).stderr).toMatch(/^.*is cut off.*\n$/);
       expect(await operator.list('container')).toEqual([]);
@@ -253,17 +259,21 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       await operator.follow(MERGE);
       expect(await runJobs(started, 'a')).toBe(151);
       await add(7);
-      await operator.follow(MERGE);
+      const merged = mergedFileIn((await operator.attempt(MERGE)).stderr);
+      expect(operator.read(merged)).toBe(whole);
+      await operator.follow(`${ETCD_SCRIPT} merge ${merged}`);
       await allHave(158);
 
       // Neither a refused export nor a failed one leaves the proxy stopped, or a file behind.
-      expect((await operator.attempt(EXPORT)).stderr).toContain('counters-later.json exists');
-      expect(operator.read('counters-later.json')).toBe(whole);
-      const failure = { moment: 'export --store', event: 'exit 1' };
-      const { stderr } = await operator.attemptWith(failure, `rm counters-later.json && ${EXPORT}`);
-      expect(stderr).toContain('could not export');
-      expect(readdirSync(operator.directory).join()).not.toMatch(/counters-later|unfinished/);
-      await allHave(158);
+      const refused = await operator.attempt(`cp ${merged} counters-later.json && ${EXPORT}`);
+      expect(refused.stderr).toContain('counters-later.json exists');
+      await operator.follow('rm counters-later.json');
+      for (const event of ['exit 1', cutOutputAt(10)]) {
+        const { stderr } = await operator.attemptWith({ moment: 'export --store', event }, EXPORT);
+        expect(stderr).toContain('could not export');
+        expect(readdirSync(operator.directory).join()).not.toMatch(/counters-later|unfinished/);
+        await allHave(158);
+      }
     });
 
     test('an export can be turned into a snapshot, or merged into a new store that keeps its own counts', async () => {
@@ -272,9 +282,9 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       await operator.loseMachine();
       await operator.follow(ETCD_UP);
       await add(7);
-      await operator.follow(MERGE);
+      const merged = mergedFileIn(await operator.follow(MERGE));
       await allHave(107);
-      const output = await operator.follow(CONVERT, { backup: 'counters-later.json' });
+      const output = await operator.follow(CONVERT, { backup: merged });
       expect(await operator.list('volume')).toHaveLength(3);
       await operator.follow(ON_ETCD.restore, { backup: output.trim() });
       await allHave(100);
@@ -303,6 +313,20 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
         expect([status, stderr]).toEqual([1, expect.stringContaining(reason)]);
         expect(await operator.list('volume')).toEqual([]);
       }
+    });
+
+    test('the script refuses to create a stack beside that of another project, unless the default project has volumes', async () => {
+      const operator = new Operator(await freeBasePort(3));
+      onTestFinished(() => operator.cleanUp());
+      await operator.follow(ON_ETCD.install[0]);
+      await operator.follow(`${ETCD_COMPOSE.replace('g-counter-etcd', 'g-counter-other')} up --no-start`);
+      expect(await operator.attempt(`${ETCD_SCRIPT} start`)).toMatchObject({
+        status: 1,
+        stderr: expect.stringMatching(/--project-name \S+-other\n.*--project-name \S+-etcd\n/s),
+      });
+      expect(await operator.list('volume')).toHaveLength(3);
+      await operator.follow(`${ETCD_COMPOSE} up --no-start etcd-3 && ${ETCD_COMPOSE} down`);
+      expect((await operator.attempt(SNAPSHOT)).stderr).toContain('no member of etcd answers');
     });
 
     test('Ctrl-C stops a restore and leaves the old counts in service, even if the current step ignores it', async () => {
@@ -354,7 +378,7 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       await expectThatNoMemberStarts();
     });
 
-    test("the crontab's line saves a private file through a symbolic link, and prints only its name, also during an alarm", async () => {
+    test("the crontab's line saves a private file through a symbolic link, and prints only its name, also during an alarm, but a cut snapshot fails", async () => {
       const { operator } = await start(ON_ETCD);
       const alarm = `fetch('http://etcd-1:2379/v3/maintenance/alarm', {
         method: 'POST',
@@ -367,6 +391,11 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
         .replace('/path/to/backups', 'backups')
         .replace('/path/to/deploy', '../links')
         .replace(' > /dev/null', '');
+      const cut = await operator.attemptWith(
+        { moment: '--entrypoint cat', event: cutOutputAt(8192) },
+        SNAPSHOT,
+      );
+      expect(cut).toMatchObject({ status: 1, stdout: '', stderr: expect.stringContaining('incomplete') });
       const { status, stdout, stderr } = await operator.attempt(job);
       const [name = '', ...others] = readdirSync(join(operator.directory, 'backups'));
       expect([status, stdout, stderr, others]).toEqual([0, `${name}\n`, '', []]);
