@@ -8,7 +8,11 @@
  * - The count is above 1. A list of events has many equal rows that count 1.
  * - The row has a date, and some key has two dates. If each key has only one date, that can be a date of publication, and
  *   a page can have the same count in two months that the file does not name.
+ *
+ * A file can have millions of rows, so only a hash of each row is kept. If two hashes are equal, the file is read again to
+ * compare the cells of those rows, and to find their lines.
  */
+import { crc32 } from 'node:zlib';
 import { type Cell, shown } from './table.ts';
 
 /** A row whose key occurs in other rows too. */
@@ -28,45 +32,46 @@ export interface SharedRow {
   readonly line: number;
 }
 
-/** What is kept of the first row of a key and date. A history has as many of these as it has rows. */
-type FirstRow = Pick<SharedRow, 'rest' | 'countCell' | 'line'>;
-
 interface Copy {
   readonly row: SharedRow;
   readonly earlierLine: number;
 }
 
 export class Overlaps {
-  readonly #firstOfPeriod = new Map<string, FirstRow>();
-  /** The lines of the rows that are not the first of their key and date, by all their cells. */
-  readonly #laterLines = new Map<string, number>();
+  readonly #readAgain: () => Iterable<SharedRow>;
+  /** The `rest` of the first row of each key and date. */
+  readonly #firstOfPeriod = new Map<string, string>();
+  /** The hashes of the rows that must not be repeated. */
+  readonly #hashes: number[] = [];
   /** The keys that have a date. The set is only filled until a key has two dates. */
   readonly #datedKeys = new Set<string>();
   #hasKeyWithTwoDates = false;
-  /** The first row that has the key and date of an earlier row. */
-  #samePeriod: Copy | undefined;
-  /** The first row that repeats an earlier row cell for cell. */
-  #sameCells: Copy | undefined;
+  /** The first row that has the key and date of an earlier row, and does not count 1. */
+  #secondOfPeriod: SharedRow | undefined;
+
+  /** `readAgain` yields the same rows that `add` is given. */
+  constructor(readAgain: () => Iterable<SharedRow>) {
+    this.#readAgain = readAgain;
+  }
 
   /** Returns the `rest` of the first row with the same key and date, or undefined if `row` is that first row. */
   add(row: SharedRow): string | undefined {
-    const { name, dates, rest, countCell, line } = row;
-    const period = [name, dates].join('\n');
-    const first = this.#firstOfPeriod.get(period);
-    if (first === undefined) {
-      this.#firstOfPeriod.set(period, { rest, countCell, line });
+    if (mustNotRepeat(row)) this.#hashes.push(hashOf(row));
+    const period = periodOf(row);
+    const earlierRest = this.#firstOfPeriod.get(period);
+    if (earlierRest === undefined) {
+      this.#firstOfPeriod.set(period, row.rest);
       this.#addPeriod(row);
-      return undefined;
+    } else if (!row.isSingleEvent) {
+      this.#secondOfPeriod ??= row;
     }
-    if (!row.isSingleEvent) this.#samePeriod ??= { row, earlierLine: first.line };
-    if (dates !== '' && row.count > 1) this.#sameCells ??= this.#findSameCells(row, first);
-    return first.rest;
+    return earlierRest;
   }
 
   /** Returns at most one warning. `isHistory` says whether the rows of each key differ only as those of a history do. */
   warnings(isHistory: boolean): string[] {
-    const copy = isHistory ? this.#samePeriod : this.#sameCells;
-    if (copy === undefined || !(isHistory || this.#hasKeyWithTwoDates)) return [];
+    const copy = isHistory ? this.#copyOfPeriod() : this.#copyOfCells();
+    if (copy === undefined) return [];
     const { row, earlierLine } = copy;
     // A JSON file can have all its rows in one line.
     const found =
@@ -87,16 +92,36 @@ export class Overlaps {
     this.#datedKeys.add(name);
   }
 
-  /** Compares a row with the earlier rows of its key and date, of which `first` is the first, and remembers the row. */
-  #findSameCells(row: SharedRow, first: FirstRow): Copy | undefined {
-    const { name, rest, countCell, line } = row;
-    if (rest === first.rest && String(countCell) === String(first.countCell)) {
-      return { row, earlierLine: first.line };
+  #copyOfPeriod(): Copy | undefined {
+    const row = this.#secondOfPeriod;
+    if (row === undefined) return undefined;
+    for (const { name, dates, line } of this.#readAgain()) {
+      if (name === row.name && dates === row.dates) return { row, earlierLine: line };
     }
-    const cells = [name, countCell, rest].join('\n');
-    const earlierLine = this.#laterLines.get(cells);
-    if (earlierLine !== undefined) return { row, earlierLine };
-    this.#laterLines.set(cells, line);
+    return undefined;
+  }
+
+  #copyOfCells(): Copy | undefined {
+    if (!this.#hasKeyWithTwoDates) return undefined;
+    const sorted = Float64Array.from(this.#hashes).toSorted();
+    const repeated = new Set(sorted.filter((hash, index) => hash === sorted[index + 1]));
+    if (repeated.size === 0) return undefined;
+    const lines = new Map<string, number>();
+    for (const row of this.#readAgain()) {
+      if (!mustNotRepeat(row) || !repeated.has(hashOf(row))) continue;
+      const cells = [row.name, row.countCell, row.rest].join('\n');
+      const earlierLine = lines.get(cells);
+      if (earlierLine !== undefined) return { row, earlierLine };
+      lines.set(cells, row.line);
+    }
     return undefined;
   }
 }
+
+const periodOf = ({ name, dates }: SharedRow): string => [name, dates].join('\n');
+
+const mustNotRepeat = ({ dates, count }: SharedRow): boolean => dates !== '' && count > 1;
+
+/** Returns 53 bits, which is all that a number holds. With 32 bits, most large files would have to be read again. */
+const hashOf = ({ name, rest, count }: SharedRow): number =>
+  (crc32(name) >>> 11) * 2 ** 32 + crc32(rest, count % 2 ** 32);

@@ -9,10 +9,10 @@ import { isIdName, isPeriodName, isPlainKeyName } from './column-names.ts';
 import { type Column, type Columns, columnsOf, argumentFor, isDate, isUsed, labelOf } from './columns.ts';
 import { History } from './history.ts';
 import type { CountReader } from './numbers.ts';
-import { Overlaps } from './overlaps.ts';
+import { Overlaps, type SharedRow } from './overlaps.ts';
 import { looksLikePath } from './paths.ts';
 import { Sum } from './sums.ts';
-import { BadFile, type Cell, MAX_LISTED, shown, someOf, type Table } from './table.ts';
+import { BadFile, type Cell, MAX_LISTED, type Row, shown, someOf, type Table } from './table.ts';
 
 /** The number of columns that the warning names. */
 const MAX_NAMED_COLUMNS = 4;
@@ -110,30 +110,27 @@ export class SharedKeys {
   #differencesIn(others: readonly Column[]): Differences | undefined {
     const history = new History(others);
     const firstOfKey = new Map<string, readonly Cell[]>();
-    const overlaps = new Overlaps();
+    const overlaps = new Overlaps(() => this.#sharedRows(others, history));
     const differing = new Set<Column>();
     let example: string | undefined;
     let suspect: string | undefined;
     let subtotal: string | undefined;
-    for (const { cells, line } of this.#table.rows()) {
-      const name = String(cells[this.#chosen.key] ?? '');
+    for (const row of this.#table.rows()) {
+      const { cells } = row;
+      const name = this.#nameIn(cells);
       const sum = this.#repeated.get(name);
       if (sum === undefined) continue;
-      const countCell = this.#countCellOf(cells);
-      const count = countCell === '' ? 0 : this.#reader.read(countCell, line);
-      sum.add(count);
+      const shared = this.#sharedRowOf(row, others, history);
+      sum.add(shared.count);
       if (others.length === 0) continue;
-      const dates = history.periodOf(cells);
-      const rest = others.map(({ index }) => cells[index] ?? '').join('\t');
-      const isSingleEvent = this.#isSingleEvent(cells);
-      const earlierRest = overlaps.add({ name, dates, rest, countCell, count, isSingleEvent, line });
+      const earlierRest = overlaps.add(shared);
       if (!firstOfKey.has(name)) firstOfKey.set(name, cells.slice());
       const first = firstOfKey.get(name) ?? cells;
       const columns = others.filter(({ index }) => (cells[index] ?? '') !== (first[index] ?? ''));
       if (columns.length === 0) continue;
       example ??= name;
       for (const column of columns) differing.add(column);
-      const differsOnOneDate = earlierRest !== undefined && earlierRest !== rest;
+      const differsOnOneDate = earlierRest !== undefined && earlierRest !== shared.rest;
       if (!differsOnOneDate && history.includes(cells, first)) continue;
       suspect ??= name;
       // With --count-rows, each row counts 1, so no row can hold the sum of other rows.
@@ -147,6 +144,29 @@ export class SharedKeys {
     if (example === undefined) return undefined;
     const columns = others.filter((column) => differing.has(column));
     return { example, suspect, subtotal, ofOverlap: overlaps.warnings(suspect === undefined), columns };
+  }
+
+  *#sharedRows(others: readonly Column[], history: History): Generator<SharedRow, void, void> {
+    for (const row of this.#table.rows()) {
+      if (this.#repeated.has(this.#nameIn(row.cells))) yield this.#sharedRowOf(row, others, history);
+    }
+  }
+
+  #sharedRowOf({ cells, line }: Row, others: readonly Column[], history: History): SharedRow {
+    const countCell = this.#countCellOf(cells);
+    return {
+      name: this.#nameIn(cells),
+      dates: history.periodOf(cells),
+      rest: others.map(({ index }) => cells[index] ?? '').join('\t'),
+      countCell,
+      count: countCell === '' ? 0 : this.#reader.read(countCell, line),
+      isSingleEvent: this.#isSingleEvent(cells),
+      line,
+    };
+  }
+
+  #nameIn(row: readonly Cell[]): string {
+    return String(row[this.#chosen.key] ?? '');
   }
 
   /** Returns '' with `--count-rows`, and for a row that `--skip-empty` has left out. */

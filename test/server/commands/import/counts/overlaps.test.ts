@@ -120,6 +120,10 @@ describe('a file without such a row', () => {
       ],
     ],
     [
+      'rows of one day whose cells differ, but have the same CRC-32',
+      [COUNTRIES, '2026-03-01,tea,plumless,4', '2026-03-01,tea,buckeroo,4', '2026-03-02,tea,FR,4'],
+    ],
+    [
       'repeated rows that count 1',
       [COUNTRIES, '2026-03-01,tea,DE,1', '2026-03-01,tea,DE,1', '2026-03-02,tea,FR,1'],
     ],
