@@ -315,7 +315,7 @@ function unknownSourceRefusal(source: string, earlier: readonly EarlierImport[])
   const found = `--update found no counts from the source ${source} in the file's counters`;
   if (earlier.length === 0) {
     return new BadFile(
-      `${found}: if you have imported these counts before, use the same --prefix and --paths. For the first import, leave out --update`,
+      `${found}: to continue an earlier import, use the same --prefix and --paths. For the first import, leave out --update`,
     );
   }
   return new BadFile(

@@ -165,7 +165,7 @@ test('the warning about smaller counts first asks for a file with all counts, an
   await server.import('tea,90\n', { source: 'blog', update: true });
   expect(server.otherWarnings).toEqual([
     expect.stringMatching(
-      /file with all counts so far.*earlier import may have been too high.*new --source.*must not overlap/,
+      /file with all counts so far, which begins on the same date.*earlier import may have been too high.*new --source.*must not overlap/,
     ),
   ]);
 });

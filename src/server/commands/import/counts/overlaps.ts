@@ -81,7 +81,7 @@ export class Overlaps {
     const cells = [row.name, ...row.dates.split('\t')].filter((cell) => cell !== '').map(shown);
     const sameCells = isHistory ? '' : ', repeats it cell for cell';
     return [
-      `${found} (${cells.join(', ')})${sameCells}, and is added to it. If the file joins exports that overlap, remove the shared dates from one export, and keep the complete days`,
+      `${found} (${cells.join(', ')})${sameCells}, and is added to it. If the file joins exports that overlap, remove the shared dates from one export, and keep the complete days. If the rows are separate counts, export the column that tells them apart too`,
     ];
   }
 

@@ -51,6 +51,16 @@ describe('a row with a date and a count above 1 that is in the file twice', () =
       'line 3 has the same key and date as line 2',
     ],
     [
+      'the last key of the file has only one date',
+      [COUNTRIES, '2026-03-01,tea,DE,4', '2026-03-02,tea,FR,7', '2026-03-01,fog,DE,3', '2026-03-01,fog,DE,3'],
+      'line 5 has the same key and date as line 4',
+    ],
+    [
+      'it is in a history, where another key has the same date',
+      ['date,page,views', '2026-03-01,fog,3', '2026-03-01,tea,4', '2026-03-02,fog,7', '2026-03-01,tea,4'],
+      'line 5 has the same key and date as line 3',
+    ],
+    [
       'the first row of its key has no date',
       [COUNTRIES, ',tea,DE,3', '2026-03-01,tea,DE,4', '2026-03-02,tea,FR,7', '2026-03-01,tea,DE,4'],
       'line 5 has the same key and date as line 3',
