@@ -559,11 +559,13 @@ refuse_repeated_merge() {
   [ "${1##*/}" = "$export_file" ] && [ ! -e "$1" ] || return 0
   # The shell sorts the names, so the last one belongs to the latest merge.
   for merged in "${1%"$export_file"}$merged_prefix"*.json; do :; done
-  [ ! -e "$merged" ] || fail "$export_file is gone: the latest merge renamed it to" \
+  [ ! -e "$merged" ] || fail "$export_file is missing. The latest merged export is" \
     "  $merged" \
     "That export was written at $(time_of "$merged")." \
-    'If you have restored a snapshot since, merge that file, unless it has a mistake' \
-    'that the restore undoes. Otherwise, run "start" if containers are stopped.'
+    '  - If you have exported since then, run this in the folder of that export.' \
+    '  - Otherwise, if you have restored a snapshot since, merge the file above,' \
+    '    unless it has a mistake that the restore undoes.' \
+    '  - If neither applies, run "start" if containers are stopped.'
 }
 
 # shellcheck disable=SC3013 # Every sh in use has -ef, which also recognizes a file by another path or through a link.
@@ -581,7 +583,8 @@ merge() {
     mv "$export_file" "$merged" || fail "$export_file is merged, but could not be renamed" \
       'Rename it yourself and run "start", or run "start" in another folder.'
     echo "Its name is now $merged"
-    echo 'If you go on to restore another snapshot, merge that file or a newer export.'
+    echo 'If you go on to restore another snapshot, merge that file or a newer export,'
+    echo 'unless it has a mistake that the restore undoes.'
   fi
   advice='The export is merged, so you only have to run "start".'
   start

@@ -147,6 +147,7 @@ describe(`the name ${LATER}`, () => {
       const message = await refusalOf(docker, `script merge ${path}`);
       expect(message).toContain(dated);
       expect(message).not.toContain(older);
+      expect(message).toMatch(/exported since then.*folder of that export[^]*merge the file above/);
     },
   );
 

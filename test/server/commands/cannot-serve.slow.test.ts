@@ -147,6 +147,7 @@ describe('a server that cannot start', () => {
         const dataDir = join(directory, name);
         const error: unknown = await openDirectory(dataDir).catch((failure: unknown) => failure);
         expect(dataDirError(error, dataDir).message).toBe(`the data directory ${dataDir} ${why}`);
+        expect(dataDirError(error, dataDir, 'import').message).toMatch(/; check --from$/);
       },
     );
   });

@@ -45,7 +45,7 @@ export async function lockDirectory(directory: string, suffix: string): Promise<
     if (await atAddress(directory, name, isHeld)) {
       await release();
       throw new Error(
-        `the data directory ${directory} is in use by process ${pid}: stop that process first, or give a second server a directory of its own`,
+        `the data directory ${directory} is in use by process ${pid}: stop that process first, because only one process can use it at a time`,
       );
     }
     await rm(join(directory, name), { force: true });

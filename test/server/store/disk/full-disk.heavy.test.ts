@@ -330,6 +330,14 @@ describe.each<[string, (files: MemoryFiles) => void]>([
   });
 });
 
+test('a snapshot that fails in an emptied directory does not blame an older segment, because the directory is missing', async () => {
+  const sim = await withFailingSnapshots();
+  for (const name of sim.files.names()) sim.files.delete(name);
+  await sim.pass(60_000);
+  expect(sim.store.failure?.message).toContain('missing');
+  expect(sim.warnings.join()).not.toContain(OLDEST);
+});
+
 test('a snapshot that fails beside a deleted segment does not ask for space if the disk is not full', async () => {
   const sim = await withFailingSnapshots('EIO');
   sim.files.delete(OLDEST);

@@ -226,7 +226,9 @@ describe.each([VISITORS, KEYS])('a store whose $kind fill several segments', (ki
       const sim = await large();
       damage(sim.files, segmentsOf(sim.files));
       await trickle(sim, 20);
-      expect(sim.warnings).toEqual([expect.stringMatching(/^counters-00000[12]\.log has been .*cleaning/)]);
+      expect(sim.warnings).toEqual([
+        expect.stringMatching(/^counters-00000[12]\.log has been .*has rewritten its log.*cleaning/),
+      ]);
     });
 
     test('saves them all at a stop', async () => {
