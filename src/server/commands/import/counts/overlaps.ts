@@ -9,8 +9,9 @@
  * - The row has a date, and some key has two dates. If each key has only one date, that can be a date of publication, and
  *   a page can have the same count in two months that the file does not name.
  *
- * A file can have millions of rows, so only a hash of each row is kept. If two hashes are equal, the file is read again to
- * compare the cells of those rows, and to find their lines.
+ * A file can have millions of rows. The text of a row is only kept if it is the first row of its key and date, which in a
+ * history is every row. The search for repeated cells keeps just a hash of each row. If two hashes are equal, the file is
+ * read again to compare the cells of those rows, and to find their lines.
  */
 import { crc32 } from 'node:zlib';
 import { type Cell, shown } from './table.ts';
@@ -23,12 +24,10 @@ export interface SharedRow {
   readonly dates: string;
   /** The cells other than the key and the count, separated by tabs. One text needs far less memory than a list. */
   readonly rest: string;
-  /** The cell with the count. It is '' with `--count-rows`, and for a row that `--skip-empty` has left out. */
+  /** The cell with the count. It is 1 with `--count-rows`, and '' for a row that `--skip-empty` has left out. */
   readonly countCell: Cell;
   /** The number in `countCell`, or 0 if that cell is ''. */
   readonly count: number;
-  /** Whether the row counts 1. */
-  readonly isSingleEvent: boolean;
   readonly line: number;
 }
 
@@ -62,7 +61,7 @@ export class Overlaps {
     if (earlierRest === undefined) {
       this.#firstOfPeriod.set(period, row.rest);
       this.#addPeriod(row);
-    } else if (!row.isSingleEvent) {
+    } else if (!isSingleEvent(row)) {
       this.#secondOfPeriod ??= row;
     }
     return earlierRest;
@@ -120,8 +119,14 @@ export class Overlaps {
 
 const periodOf = ({ name, dates }: SharedRow): string => [name, dates].join('\n');
 
-const mustNotRepeat = ({ dates, count }: SharedRow): boolean => dates !== '' && count > 1;
+/** Whether a row counts 1, however the file writes that number. A list of events has many such rows for a key and date. */
+const isSingleEvent = ({ count }: SharedRow): boolean => count === 1;
 
-/** Returns 53 bits, which is all that a number holds. With 32 bits, most large files would have to be read again. */
+const mustNotRepeat = (row: SharedRow): boolean => row.dates !== '' && row.count > 0 && !isSingleEvent(row);
+
+/**
+ * Returns 53 bits, which is all that a number holds. With 32 bits, most large files would have to be read again. `crc32`
+ * throws if its starting value does not fit into 32 bits.
+ */
 const hashOf = ({ name, rest, count }: SharedRow): number =>
   (crc32(name) >>> 11) * 2 ** 32 + crc32(rest, count % 2 ** 32);

@@ -121,7 +121,8 @@ export class SharedKeys {
       const sum = this.#repeated.get(name);
       if (sum === undefined) continue;
       const shared = this.#sharedRowOf(row, others, history);
-      sum.add(shared.count);
+      // The rows that --count-rows counts need no --sum-rows, so the preview does not show their sum.
+      if (this.#chosen.count !== undefined) sum.add(shared.count);
       if (others.length === 0) continue;
       const earlierRest = overlaps.add(shared);
       if (!firstOfKey.has(name)) firstOfKey.set(name, cells.slice());
@@ -160,7 +161,6 @@ export class SharedKeys {
       rest: others.map(({ index }) => cells[index] ?? '').join('\t'),
       countCell,
       count: countCell === '' ? 0 : this.#reader.read(countCell, line),
-      isSingleEvent: this.#isSingleEvent(cells),
       line,
     };
   }
@@ -169,16 +169,10 @@ export class SharedKeys {
     return String(row[this.#chosen.key] ?? '');
   }
 
-  /** Returns '' with `--count-rows`, and for a row that `--skip-empty` has left out. */
+  /** Returns 1 with `--count-rows`, and '' for a row that `--skip-empty` has left out. */
   #countCellOf(row: readonly Cell[]): Cell {
     const { count } = this.#chosen;
-    return count === undefined ? '' : (row[count] ?? '');
-  }
-
-  /** Whether a row counts 1. A list of events has many such rows for one key and date. */
-  #isSingleEvent(row: readonly Cell[]): boolean {
-    const { count } = this.#chosen;
-    return count === undefined || String(row[count]) === '1';
+    return count === undefined ? 1 : (row[count] ?? '');
   }
 }
 

@@ -66,6 +66,11 @@ describe('a row with a date and a count above 1 that is in the file twice', () =
       'line 5 has the same key and date as line 3',
     ],
     [
+      'its count does not fit into 32 bits',
+      [COUNTRIES, `2026-03-01,tea,DE,${2 ** 32}`, '2026-03-02,tea,FR,7', `2026-03-01,tea,DE,${2 ** 32}`],
+      'line 4 has the same key and date as line 2',
+    ],
+    [
       'only one of the two has quotes and spaces around its cells',
       [COUNTRIES, '2026-03-01,tea,DE,4', '2026-03-02,tea,FR,7', '"2026-03-01", tea ,"DE","4"'],
       'line 4 has the same key and date as line 2',
@@ -175,6 +180,35 @@ describe('a file without such a row', () => {
     ],
   ])('a file gets no warning about an overlap for %s', (_, lines, options) => {
     expect(overlapsIn(lines, options)).toEqual([]);
+  });
+});
+
+describe('a list of events, in which a key has several rows for one date', () => {
+  const eventsOf = (count: string): string[] => [
+    'date,page,views',
+    ...['01', '01', '02'].map((day) => `2026-05-${day},tea,${count}`),
+  ];
+
+  test.each(['1', '1.0', '1.00', '"1,0"', '01', '+1', '1e0', '" 1 "'])(
+    'a list of events is summed without a warning if each count is written as %s',
+    (one) => {
+      const { byKey, overcountWarnings } = countsOf(eventsOf(one).join('\n'), COLUMNS);
+      expect([byKey.get('tea'), overcountWarnings]).toEqual([3, []]);
+    },
+  );
+
+  test('a list of events is summed without a warning if its JSON has each count as the text "1.0"', () => {
+    const rows = ['01', '01', '02'].map((day) => ({ date: `2026-05-${day}`, page: 'tea', views: '1.0' }));
+    expect(overlapsIn([JSON.stringify(rows)])).toEqual([]);
+  });
+
+  test('a list of events gets no warning, and needs no --sum-rows, if --count-rows counts its rows', () => {
+    const counts = countsOf(eventsOf('4').join('\n'), { keyColumn: 'page', countRows: true });
+    expect(counts).toMatchObject({ overcountWarnings: [], largestSumOfRows: undefined });
+  });
+
+  test.each(['2', '2.0', '10'])('the same rows get a warning if each count is %s', (count) => {
+    expect(overlapsIn(eventsOf(count))).toHaveLength(1);
   });
 });
 
