@@ -152,6 +152,26 @@ describe('the recipe for repairing an import', () => {
     expect(await valuesAt(server)).toEqual({ tea: 175, fog: 9, moss: 2 });
   });
 
+  test('the recipe for repairing an import removes views that a forced job has doubled, and keeps those that the server has counted', async () => {
+    const [old, terminal] = [await startPrivate('--count-views', 'views/'), new Terminal()];
+    const flags = '--prefix views --paths';
+    for (let n = 0; n < 30; n++) await old.get('/views/views%2Ftea.svg');
+    const forced = `${importing('/tea/,130', 'analytics')} ${flags} --force`;
+    expect(await terminal.paste(old, [forced, exportAll, removeSource].join(' &&\n'))).toMatchObject(SUCCESS);
+    expect(await valuesAt(old)).toEqual({ 'views/tea': 160 });
+    await old.kill('SIGTERM');
+
+    const server = await startPrivate('--node-id', 'node-2', '--count-views', 'views/');
+    writeFileSync(join(terminal.directory, 'correct.csv'), '/tea/,100\n');
+    expect(await terminal.paste(server, `${mergeRest} && ${importAgain} ${flags} --dry-run`)).toMatchObject({
+      status: 0,
+      stdout: expect.stringMatching(/30 -> 130[^]*the server has counted views/),
+    });
+    // These flags stand in for the confirmation in a terminal.
+    expect(await terminal.paste(server, `${importAgain} ${flags} --yes --force`)).toMatchObject(SUCCESS);
+    expect(await valuesAt(server)).toEqual({ 'views/tea': 130 });
+  });
+
   test('the recipe for repairing an import fails with one line, and leaves the export as it is, if no total has the name', async () => {
     const { old, terminal, path } = await exportWrongImport();
     const exported = readFileSync(path, 'utf8');

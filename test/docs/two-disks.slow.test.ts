@@ -36,7 +36,7 @@ async function followSteps(used: ServerProcess, unused: ServerProcess, met: stri
   const [serve, commands = ''] = commandsUnder('backups.md', 'Two disks with the same node id');
   const terminal = new Terminal();
   const copy = terminal.start(serve.replace('old-data', '"$unused"'), { unused: unused.dataDir });
-  const variables = { ...(await copyServedBy(copy)), name: 'second-disk', met };
+  const variables = { ...(await copyServedBy(copy)), name: 'second~disk', met };
   expect((await fetch(`${variables.copy}/counters`)).status).toBe(401);
   for (let n = 0; n < 2; n++)
     expect(await terminal.paste(used, commands, variables)).toMatchObject({ status: 0 });

@@ -54,7 +54,7 @@ export async function confirm(
   }
   if (needsForce) {
     throw new Error(
-      `a count may be too large: correct the file as the warnings say. If its counts are right, add ${yesIfMissing}--force. Nothing was imported`,
+      `a count may be too large: follow the advice of the warnings. Only if you have checked that nothing counts twice, add ${yesIfMissing}--force. Nothing was imported`,
     );
   }
   throw new Error(

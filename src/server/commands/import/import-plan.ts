@@ -15,6 +15,7 @@ import assert from 'node:assert';
 import { createHash } from 'node:crypto';
 import { plus, value as sumOf } from '../../../common/crdt/g-counter.ts';
 import type { NamedCounter } from '../../store/store.ts';
+import { CountedViews } from './counted-views.ts';
 import type { Counts } from './counts/counts.ts';
 import { ADD_FORCE, asArgument, BadFile, shown, some } from './counts/table.ts';
 import { OwnExport } from './own-export.ts';
@@ -28,6 +29,8 @@ export interface SourceOptions {
   readonly update: boolean;
   /** Whether to import a JSON export even if the server already has some of its totals. */
   readonly force: boolean;
+  /** Whether the keys are made from paths, as docs/views.js makes them. */
+  readonly paths: boolean;
 }
 
 export interface Plan {
@@ -98,6 +101,7 @@ interface Comparison {
   /** The earlier imports into the file's counters, by the names of their totals. */
   readonly imports: ReadonlyMap<string, EarlierImport>;
   readonly ownExport: OwnExport;
+  readonly countedViews: CountedViews;
 }
 
 /** Yields the server's counters whose keys begin with `prefix`, in pages that are sorted by key. */
@@ -115,6 +119,7 @@ export async function planImport(file: Counts, list: List, options: SourceOption
   const overcountWarnings = [
     ...totalWarning(file, comparison),
     ...checkSource(file, keys.length, comparison, own, options),
+    ...(options.paths ? comparison.countedViews.warnings() : []),
   ];
   const [same, larger] = [own?.same ?? 0, own?.shrunk ?? 0];
   const warnings = [
@@ -152,6 +157,7 @@ async function compare(
   const unchanged = new Set<string>();
   const imports = new Map<string, EarlierImport>();
   const ownExport = new OwnExport(file);
+  const countedViews = new CountedViews();
   let covered = 0;
   let equal = 0;
   for await (const counter of counters) {
@@ -171,10 +177,11 @@ async function compare(
       continue;
     }
     values.set(key, value);
+    countedViews.add(counter);
     if (sum < value) hiddenSums.set(key, sum);
     if (earlierTotal > 0) earlierTotals.set(key, earlierTotal);
   }
-  return { values, hiddenSums, earlierTotals, unchanged, covered, equal, imports, ownExport };
+  return { values, hiddenSums, earlierTotals, unchanged, covered, equal, imports, ownExport, countedViews };
 }
 
 function addToImports(imports: Map<string, EarlierImport>, overlap: Overlap): void {
@@ -315,7 +322,7 @@ function unknownSourceRefusal(source: string, earlier: readonly EarlierImport[])
   const found = `--update found no counts from the source ${source} in the file's counters`;
   if (earlier.length === 0) {
     return new BadFile(
-      `${found}: to continue an earlier import, use the same --prefix and --paths. For the first import, leave out --update`,
+      `${found}: for the first import, leave out --update. To continue an earlier import instead, use the same --prefix and --paths`,
     );
   }
   return new BadFile(

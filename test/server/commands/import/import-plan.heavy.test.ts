@@ -32,7 +32,7 @@ class Server {
       yield counters.filter(({ key }) => key.startsWith(prefix));
     }
     try {
-      const all = { source: undefined, update: false, force: false, ...options };
+      const all = { source: undefined, update: false, force: false, paths: false, ...options };
       const counts = countsOf(file, all);
       const { changes, totalName, overcountWarnings, warnings } = await planImport(counts, list, all);
       this.warnings = [...counts.overcountWarnings, ...overcountWarnings];
@@ -115,11 +115,63 @@ describe('a second file with keys that were imported before', () => {
   });
 });
 
-test('if --update finds no import at all, the refusal says that other flags may have given other keys', async () => {
+test('if --update finds no import at all, the refusal names the first import first, and then says that other flags may have given other keys', async () => {
   const server = new Server({ 'views/tea': { 'blog~imported': 120 } });
   expect(await server.import('/tea,141\n', { source: 'blog', update: true })).toMatch(
-    /same --prefix and --paths.*first import, leave out --update/,
+    /first import, leave out --update.*same --prefix and --paths/,
   );
+});
+
+describe('an import into views that a server has counted', () => {
+  const VIEWS = { paths: true, prefix: 'views', source: 'analytics' };
+  const FILE = '/tea/,130\n/fog/,7\n';
+
+  async function warningsOn(totals: Record<string, number>, options = {}, key = 'views/tea') {
+    const server = new Server({ [key]: totals });
+    expect(await server.import(FILE, { ...VIEWS, ...options })).toBe('');
+    return server.warnings;
+  }
+
+  test.each<[string, Record<string, number>, object?, string?]>([
+    ['it is the first import', { 'node-1': 30 }],
+    ['it updates a source', { 'node-1': 30, 'analytics~imported': 100 }, { update: true }],
+    ['it has no --source', { 'node-1': 30 }, { source: undefined }],
+    ['it has --force, which only accepts the warning', { 'node-1': 30 }, { force: true }],
+    ['several servers have counted them', { 'node-1~k3f9qz': 10, 'etcd~m2x8pa': 15, 'node-2~1': 5 }],
+    ['the counter has a start value too', { 'node-1': 30, 'old-counter~start': 500 }],
+    ['the name of the server only contains "start"', { 'restart~k3f9qz': 20, start: 10 }],
+    ['its prefix ends in a slash', { 'node-1': 30 }, { prefix: 'views/' }],
+    ['its prefix is below views/', { 'node-1': 30 }, { prefix: 'views/blog' }, 'views/blog/tea'],
+  ])('the import warns, and shows the views of the servers, if %s', async (_, totals, options, key) => {
+    expect(await warningsOn(totals, options, key)).toEqual([
+      expect.stringContaining(`30 of "${key ?? 'views/tea'}"`),
+    ]);
+  });
+
+  test.each<[string, Record<string, number>, object?, string?]>([
+    ['the counter only has imports', { 'analytics~imported': 100, 'old~imported': 4 }, { update: true }],
+    ['the counter only has a renamed total', { 'views/teas~renamed': 30 }],
+    ['the counter only has a start value', { 'old-counter~start': 30 }],
+    ["the server's total is 0", { 'node-1': 0, 'old~imported': 4 }],
+    ['the source has the same count already', { 'node-1': 30, 'analytics~imported': 130 }],
+    ['the source has a larger count', { 'node-1': 30, 'analytics~imported': 140 }, { update: true }],
+    ['the file does not have that counter', { 'node-1': 30 }, {}, 'views/ink'],
+    ['the prefix is another one', { 'node-1': 30 }, { prefix: 'likes' }, 'likes/tea'],
+    ['the prefix only begins like views/', { 'node-1': 30 }, { prefix: 'views2' }, 'views2/tea'],
+    ['it has no --paths', { 'node-1': 30 }, { paths: false }, 'views/tea/'],
+  ])('the import does not warn if %s', async (_, totals, options, key) => {
+    expect(await warningsOn(totals, options, key)).toEqual([]);
+  });
+
+  test('the warning shows the counter with the most views, offers both remedies, and says what may be confirmed', async () => {
+    const server = new Server({ 'views/fog': { a: 2 }, 'views/ink': { a: 30 }, 'views/tea': { a: 5 } });
+    await server.import(`${FILE}/ink/,99\n`, VIEWS);
+    expect(server.warnings).toEqual([
+      expect.stringMatching(
+        /30 of "views\/ink".*only the time before.*still has to be confirmed.*--prefix analytics.*Never force a job/,
+      ),
+    ]);
+  });
 });
 
 describe('the preview of a new source', () => {
