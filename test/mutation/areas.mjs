@@ -77,6 +77,7 @@ export const areas = [
       'directory-check',
       'rescue',
       'disk-store',
+      'own-identity',
       'snapshotter',
       'truncation',
       'snapshot',

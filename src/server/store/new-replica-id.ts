@@ -38,7 +38,7 @@
  * Some rollbacks go unnoticed, because no peer that the server waits for has the later totals, or because the server
  * does not start again. docs/exact-counts.md lists them.
  *
- * The callers gather the facts and store the new id: disk/recovery.ts for `open`, disk/disk-store.ts and
+ * The callers gather the facts and store the new id: disk/recovery.ts for `open`, disk/own-identity.ts and
  * etcd/log-state.ts for `share`, state-machine.ts for `merge`, and ../life.ts for `serve`. All servers on etcd must
  * reach the same decisions from the log, so changing `share` or `merge` requires a new log format there.
  */

@@ -8,7 +8,6 @@
  * HTTP handlers use the `Store` interface. The cluster uses `counters`, `identity`, `mergeAll` and
  * `useRandomReplicaId`.
  */
-import { carriedOverAs } from '../../../common/crdt/carried-over.ts';
 import {
   type CounterState,
   differenceUpTo,
@@ -20,14 +19,11 @@ import {
 } from '../../../common/crdt/counter-state.ts';
 import { type GCounter, merge as mergeParts } from '../../../common/crdt/g-counter.ts';
 import {
-  copyOf,
   type Identity,
   noteOutgrown,
   outgrow,
   type PlainOwner,
   randomSuffix,
-  replicaIdOf,
-  withSuffix,
 } from '../../../common/crdt/replica-id.ts';
 import { type Clock, pause, type Timer, within } from '../../../common/runtime/clock.ts';
 import { type Files, isFull } from '../../../common/runtime/files.ts';
@@ -38,7 +34,6 @@ import type { Counters } from '../counters.ts';
 import { type IdempotencyRecords, valuesToKeep } from '../idempotency.ts';
 import { largestAmong, slicesOf } from '../largest.ts';
 import { changesAfter, listPage, namedCounter } from '../named-counter.ts';
-import { decideReplicaId } from '../new-replica-id.ts';
 import type { Pauses } from '../pauses.ts';
 import { type OwnerView, retryOf, withFirstId } from '../retries.ts';
 import { increment, merge, type StoreView, withHashes } from '../state-machine.ts';
@@ -56,6 +51,7 @@ import { roomWarning, usedRoom, type Visitors } from '../visitors.ts';
 import { backupOf } from './backup.ts';
 import { DirectoryError } from './directory-check.ts';
 import { GroupCommit, DISK_TIMEOUT_MS } from './group-commit.ts';
+import { OwnIdentity } from './own-identity.ts';
 import {
   checkSources,
   isSourceOf,
@@ -141,15 +137,8 @@ export class DiskStore implements Store {
   readonly #rescue: Rescue;
   readonly #groupCommit: GroupCommit;
   readonly #view: StoreView & OwnerView;
-  #identity: Identity;
-  /** The suffix of the replica id that was found on the disk. Undefined for a copy, which gets a new id at once. */
-  readonly #inheritedSuffix: number | undefined;
-  /** The suffixes of the replica ids that the store has tried to leave. No increment may count under them again. */
-  readonly #abandonedSuffixes = new Set<number>();
-  #identityCommitted: Promise<void> = Promise.resolve();
+  readonly #ownIdentity: OwnIdentity;
   #disk: string | undefined;
-  /** Set once a counter has been found with a total under the plain node id, because the search can read all counters. */
-  #hasCountedPlain = false;
   /**
    * The timer for the next attempt to repair the write-ahead log. It is set from a failure until the repair succeeds.
    */
@@ -195,12 +184,10 @@ export class DiskStore implements Store {
     this.#counters = found.counters;
     const turn = (): Promise<void> => new Promise(afterThisTurn);
     this.largest = largestAmong((prefix) => slicesOf(this.nodeId, this.#counters, prefix, turn));
-    this.#identity = copyOf(log.identity);
     this.#idempotencyRecords = found.idempotencyRecords;
     this.#visitors = found.visitors;
     // The log's clock starts only now, because no retry could be answered while `open` waited for the disk.
     this.#logAheadMs = found.nowMs - Math.floor(options.pauses.runningMs());
-    this.#inheritedSuffix = found.isCopy ? undefined : log.identity.suffix;
     this.#log = log;
     const { counters, idempotencyRecords, visitors } = found;
     const shared = { counters, idempotencyRecords, visitors, log, clock, nowMs: () => this.#nowMs() };
@@ -229,8 +216,10 @@ export class DiskStore implements Store {
       onResponse: () => this.#resume('the disk responds again'),
     });
     const pending = this.#groupCommit;
+    const { isCopy } = found;
+    this.#ownIdentity = new OwnIdentity({ log, groupCommit: pending, counters, isCopy, random, warn });
     this.#view = {
-      identity: () => this.#identity,
+      identity: () => this.identity,
       counters: () => pending.counters,
       stateOf: (key) => pending.stateOf(key),
       hasVisitor: (hash) => pending.hasVisitor(hash),
@@ -247,11 +236,11 @@ export class DiskStore implements Store {
   }
 
   get nodeId(): string {
-    return this.#identity.nodeId;
+    return this.identity.nodeId;
   }
 
   get replicaId(): string {
-    return replicaIdOf(this.#identity.nodeId, this.#identity.suffix);
+    return this.#ownIdentity.replicaId;
   }
 
   /**
@@ -265,7 +254,7 @@ export class DiskStore implements Store {
   isFor(disk: string, id: string): boolean {
     return (
       disk === this.disk ||
-      [...this.#identity.earlier.keys()].some((earlier) => disk === shortHash(earlier)) ||
+      [...this.identity.earlier.keys()].some((earlier) => disk === shortHash(earlier)) ||
       // `earlier` omits ids that nothing was counted under, and ids from before the directory was copied. A stored
       // record of the request also proves that it was meant for this disk.
       this.#idempotencyRecords.get(id, this.#nowMs()) !== undefined
@@ -274,7 +263,7 @@ export class DiskStore implements Store {
 
   /** The present replica id, and earlier ones. */
   get identity(): Identity {
-    return this.#identity;
+    return this.#ownIdentity.current;
   }
 
   /** The counters as they are on the disk. */
@@ -315,7 +304,7 @@ export class DiskStore implements Store {
       return { nodeId, values: retry.values, hasCounted: retry.hasCounted };
     }
     if (this.refusal !== undefined) throw this.refusal;
-    this.#leaveAbandonedId();
+    this.#ownIdentity.leaveAbandonedId();
     // A full server may commit nothing for hours, so a request that will be refused has to cause the warning too.
     this.#warnOfRoom(this.#usedRoom());
     const decided = increment(this.#view, withHashes(increments), this.#options.limits);
@@ -347,13 +336,13 @@ export class DiskStore implements Store {
     const held = nodesOf(this, this.#groupCommit.stateOf(key) ?? zero);
     const theirs = { nodes: shown, source };
     checkSources(nodeId, key, { nodes: held, source: sourceOf(nodeId, owner, key, held) }, theirs);
-    const isOutgrown = outgrowsCopy(this.#identity, held, theirs);
-    const parts = withOwnName(this.#identity, owner, key, shown);
+    const isOutgrown = outgrowsCopy(this.identity, held, theirs);
+    const parts = withOwnName(this.identity, owner, key, shown);
     if (parts.has(LOWER_BOUND) && otherMembers?.exist) return this.#mergeInCluster(key, parts, otherMembers);
-    const isTakingOver = isSourceOf(nodeId, source) && this.#isPlainIdUnused();
+    const isTakingOver = isSourceOf(nodeId, source) && this.#ownIdentity.isPlainAndUnused();
     const state = this.#merge(key, parts, this.#options.limits.maxNodes, isTakingOver ? source : undefined);
     if (isOutgrown) {
-      noteOutgrown(this.#identity, [[nodeId, key]]);
+      noteOutgrown(this.identity, [[nodeId, key]]);
       this.#groupCommit.batchOf(key)?.outgrown.push([nodeId, key]);
     }
     return this.#whenStored(key, state);
@@ -376,7 +365,7 @@ export class DiskStore implements Store {
    */
   #differenceFor(key: string, parts: GCounter): GCounter {
     const before = this.#groupCommit.stateOf(key) ?? zero;
-    const { state } = merge(this.#view, key, parts, this.#options.limits, () => this.#nextIdentity());
+    const { state } = merge(this.#view, key, parts, this.#options.limits, () => this.#ownIdentity.next());
     return differenceUpTo(state, state.lowerBound > before.lowerBound ? state.lowerBound : 0);
   }
 
@@ -433,7 +422,7 @@ export class DiskStore implements Store {
 
   #backup(clock?: Clock): AsyncGenerator<Buffer, void, void> {
     const { counters } = this;
-    const identity = { ...this.#identity, plainOwner: this.#plainOwner };
+    const identity = { ...this.identity, plainOwner: this.#plainOwner };
     const [idempotencyRecords, visitors] = [this.#idempotencyRecords, this.#visitors];
     const original = { identity, counters, idempotencyRecords, visitors, nowMs: () => this.#nowMs() };
     return backupOf(original, clock);
@@ -447,9 +436,8 @@ export class DiskStore implements Store {
    * Switches to a random replica id, unless this disk already has one. Resolves when the id is on the disk, and rejects
    * with an ApiError if the disk fails.
    */
-  async useRandomReplicaId(): Promise<void> {
-    const decision = decideReplicaId({ kind: 'share', identity: this.#identity });
-    await (decision === 'renew' ? this.renewReplicaId() : this.#identityCommitted);
+  useRandomReplicaId(): Promise<void> {
+    return this.#ownIdentity.useRandom();
   }
 
   /**
@@ -457,21 +445,20 @@ export class DiskStore implements Store {
    * back, peers may hold larger totals for it.
    */
   get hasInheritedReplicaId(): boolean {
-    return this.#identity.suffix === this.#inheritedSuffix;
+    return this.#ownIdentity.isInherited(this.identity);
   }
 
   /** Whether a replica id that this run has chosen is on the disk, so that a later run cannot return to the inherited id. */
   get hasStoredNewReplicaId(): boolean {
-    return this.#log.identity.suffix !== this.#inheritedSuffix;
+    return !this.#ownIdentity.isInherited(this.#log.identity);
   }
 
   /**
    * Switches to a new random replica id. Resolves when the id is on the disk, and rejects with an ApiError if that
    * fails.
    */
-  async renewReplicaId(): Promise<void> {
-    this.#changeIdentity(this.#nextIdentity());
-    await this.#identityCommitted;
+  renewReplicaId(): Promise<void> {
+    return this.#ownIdentity.renew();
   }
 
   /**
@@ -557,16 +544,16 @@ export class DiskStore implements Store {
   #merge(key: string, parts: GCounter, maxNodes: number, source?: string): CounterState {
     // A merge can move this server's increments from an earlier replica id to the present one. If the present id is
     // abandoned, a larger total for that id would hide them.
-    this.#leaveAbandonedId();
+    this.#ownIdentity.leaveAbandonedId();
     const limits = { maxCounters: this.#options.limits.maxCounters, maxNodes };
     const { state, changes, isNew, identity } = merge(this.#view, key, parts, limits, () =>
-      this.#nextIdentity(),
+      this.#ownIdentity.next(),
     );
     if (changes.size === 0) return state;
     if (identity !== undefined) {
       const past = this.replicaId;
       const plainOwner = source === undefined ? identity.plainOwner : { source, outgrown: new Set<string>() };
-      this.#changeIdentity({ ...identity, plainOwner });
+      this.#ownIdentity.changeTo({ ...identity, plainOwner });
       this.#options.warn(
         `received a larger total for this server's replica id ${past} than its disk holds, as happens after a rollback: continuing as ${this.replicaId}`,
       );
@@ -574,56 +561,12 @@ export class DiskStore implements Store {
     const batch = this.#groupCommit.openBatch();
     batch.set(key, state, changes);
     if (isNew) batch.newCounters++;
-    batch.outgrown.push(...outgrow(this.#identity, key, changes.keys()));
+    batch.outgrown.push(...outgrow(this.identity, key, changes.keys()));
     return state;
   }
 
-  /** Adds a new identity to the open batch. Throws an ApiError if the disk has failed. */
-  #changeIdentity(identity: Identity): void {
-    // A change that `openBatch` refuses must be repeated too, so the present id is abandoned first.
-    this.#abandonedSuffixes.add(this.#identity.suffix);
-    const batch = this.#groupCommit.openBatch();
-    this.#identity = identity;
-    batch.identity = copyOf(identity);
-    this.#identityCommitted = batch.committed;
-  }
-
-  /** Repeats a change of replica id that the disk did not store, because the reason for the change still holds. */
-  #leaveAbandonedId(): void {
-    if (!this.#abandonedSuffixes.has(this.#identity.suffix) || this.failure !== undefined) return;
-    const past = this.replicaId;
-    this.#changeIdentity(this.#nextIdentity());
-    this.#options.warn(
-      `the disk did not store a new replica id for ${past}: trying again with ${this.replicaId}`,
-    );
-  }
-
-  /**
-   * Returns the identity with a new random replica id. The present id is listed as an earlier one only if it was used.
-   */
-  #nextIdentity(): Identity {
-    const suffix = randomSuffix(this.#options.random.next());
-    // Always keep the first random id: an import into etcd may have stored totals under it, and a second import must
-    // use the same name.
-    const isKept = carriedOverAs(this.#identity) === this.replicaId || this.#hasCounted();
-    return isKept ? withSuffix(this.#identity, suffix) : { ...this.#identity, suffix };
-  }
-
   get #plainOwner(): PlainOwner | undefined {
-    return plainOwnerOf(this.#identity, this.#log.directory);
-  }
-
-  /** Whether the replica id is the plain node id, and nothing has been counted under it. */
-  #isPlainIdUnused(): boolean {
-    return this.#identity.suffix === 1 && !(this.#hasCountedPlain ||= this.#hasCounted());
-  }
-
-  /** Whether this disk has incremented any counter under its present replica id. */
-  #hasCounted(): boolean {
-    const { suffix } = this.#identity;
-    const isOwn = (state?: CounterState): boolean => state?.suffix === suffix && state.own > 0;
-    for (const counter of this.#counters.list('')) if (isOwn(counter)) return true;
-    return this.#groupCommit.pendingKeys().some((key) => isOwn(this.#groupCommit.stateOf(key)));
+    return plainOwnerOf(this.identity, this.#log.directory);
   }
 
   #usedRoom(): number {
@@ -702,14 +645,13 @@ export class DiskStore implements Store {
    * repeated with another id.
    */
   #resume(why: string): void {
-    this.#identity = copyOf(this.#log.identity);
-    this.#identityCommitted = Promise.resolve();
+    this.#ownIdentity.returnToStored();
     this.#groupCommit.resume();
     this.#options.warn(`${why}: increments are stored again`);
     // An increment would repeat the change too, but a restart before then would forget it. The change waits for this
     // turn to end, because the group commit may still be finishing a stalled write.
     this.#options.afterThisTurn(() => {
-      if (!this.#isClosing) this.#leaveAbandonedId();
+      if (!this.#isClosing) this.#ownIdentity.leaveAbandonedId();
     });
   }
 }
