@@ -33,6 +33,9 @@ export class MemoryFiles extends SimulatedFiles {
   /** Awaited before each operation. If it rejects, the operation fails. */
   before: (operation: string) => Promise<void> = () => Promise.resolve();
 
+  /** The number of times that a test has changed or deleted a file, as another program would. */
+  edits = 0;
+
   /** An append that does not fit writes what fits, and fails with ENOSPC. */
   readonly space: Space;
 
@@ -79,6 +82,7 @@ export class MemoryFiles extends SimulatedFiles {
     const inode = this.directory.has(name) ? this.directory.at(name) : new Inode();
     inode.become(Buffer.from(bytes));
     this.directory.set(name, inode);
+    this.edits++;
   }
 
   flip(name: string, bit: number): void {
@@ -90,6 +94,7 @@ export class MemoryFiles extends SimulatedFiles {
 
   delete(name: string): void {
     this.directory.set(name, undefined);
+    this.edits++;
   }
 
   /** Blocks the operations whose descriptions start with `words`, until the returned function is called. */

@@ -32,6 +32,15 @@ const generous: StoreLimits = {
   maxIdempotencyRecords: 1000,
 };
 
+const REPORT_OF_DAMAGE = /has been (?:deleted or emptied|shortened or extended)/;
+
+/** An uncaught error fails the run, whereas the store might catch an error from its callback. */
+function failRun(why: string): void {
+  queueMicrotask(() => {
+    throw new Error(why);
+  });
+}
+
 /** The number of stores opened so far. It gives each store its own stream of random numbers. */
 let runs = 0;
 
@@ -71,14 +80,14 @@ export class SimDiskStore {
   ): Promise<SimDiskStore> {
     const sim = new SimDiskStore(files, clock);
     const own = sim.#gate.behind(sim.#lifetime);
-    const record = (lines: string[], text: string): void => {
+    const { edits } = files;
+    const record = (lines: string[], text: string, cause = ''): void => {
       lines.push(text);
       // The link to the guide, `#a-missing-or-replaced-directory`, also appears for a missing directory.
-      if (mayBeReplaced === true || !text.includes(' replaced')) return;
-      // An uncaught error fails the run, whereas the store might catch an error from its callback.
-      queueMicrotask(() => {
-        throw new Error(`the store takes its own directory for a replaced one: ${text}`);
-      });
+      if (mayBeReplaced !== true && text.includes(' replaced'))
+        failRun(`the store takes its own directory for a replaced one: ${text}`);
+      if (files.edits === edits && REPORT_OF_DAMAGE.test(text + cause))
+        failRun(`the store reports damage in files that nobody has touched: ${text}`);
     };
     sim.#store = await DiskStore.open({
       files,
@@ -94,7 +103,7 @@ export class SimDiskStore {
       warn: (text) => record(sim.warnings, text),
       onFailure: (error, why) => {
         sim.failures.push(error);
-        record(sim.explanations, why);
+        record(sim.explanations, why, String(error));
       },
       onCommit: (increments) => sim.batches.push(increments),
     });

@@ -104,7 +104,7 @@ export class DirectoryCheck {
     const finding = (kind: DirectoryError['kind'], segment: number): DirectoryError =>
       earlier?.kind === kind ? earlier : new DirectoryError(kind, segment);
     // The length is read before anything is awaited, because a repair can put a new file in the segment's place.
-    const isShort = (this.lengthOf(newest) ?? bytes) < bytes;
+    const isShort = (this.#lengthOf(newest) ?? bytes) < bytes;
     let numbers: number[];
     try {
       numbers = (await this.#files.list()).map(segmentNumber).filter((number) => number !== undefined);
@@ -123,7 +123,7 @@ export class DirectoryCheck {
    * `newest` is the number of that segment. Never rejects.
    */
   async inspectCommit(newest: number, bytes: number): Promise<DirectoryError | undefined> {
-    const namedBytes = this.lengthOf(newest) ?? bytes;
+    const namedBytes = this.#lengthOf(newest) ?? bytes;
     if (namedBytes === bytes) return undefined;
     const found = await this.inspect(newest, bytes, undefined);
     if (found?.kind === 'replaced') return found;
@@ -141,7 +141,7 @@ export class DirectoryCheck {
   }
 
   /** Returns the length of the file with a segment's name: 0 if there is no such file, and undefined after an error. */
-  lengthOf(number: number): number | undefined {
+  #lengthOf(number: number): number | undefined {
     try {
       return this.#files.sizeOf(segmentName(number)) ?? 0;
     } catch {

@@ -65,7 +65,7 @@ import { type NodeIdOptions, recover, type Recovered } from './recovery.ts';
 import { Rescue } from './rescue.ts';
 import { SNAPSHOT_TEMPORARY } from './snapshot.ts';
 import { Snapshotter } from './snapshotter.ts';
-import { damageIn, MIN_LOG_BYTES } from './truncation.ts';
+import { MIN_LOG_BYTES } from './truncation.ts';
 import { WriteAheadLog } from './write-ahead-log.ts';
 
 interface DiskStoreOptions extends NodeIdOptions {
@@ -481,7 +481,11 @@ export class DiskStore implements Store {
   async #end(): Promise<void> {
     await this.#repair;
     const isSnapshotDue = await this.#snapshotter.stop();
-    if (isSnapshotDue || this.#directoryError !== undefined) await this.#saveAtStop();
+    // An idle server leaves a missing or replaced directory alone, because that can be a deliberate reset.
+    const isDamaged = this.#snapshotter.damage() !== undefined && (await this.#log.isInPlace());
+    // The operator may have freed space since the last attempt, and the snapshot needs a log that can be written.
+    if (isDamaged && this.#log.failure !== undefined) await this.#repairLog();
+    if (isSnapshotDue || isDamaged || this.#directoryError !== undefined) await this.#saveAtStop();
     if (this.failure !== undefined || this.#log.failure !== undefined) return;
     try {
       // Record the time, so that idempotency records and visitors continue to age from this point at the next start.
@@ -507,7 +511,7 @@ export class DiskStore implements Store {
     } catch (error) {
       const loss = error instanceof DirectoryError ? error : problem;
       if (loss !== undefined) return this.#rescueAtStop(loss);
-      const damage = damageIn(this.#log);
+      const damage = this.#snapshotter.damage();
       if (this.#log.failure !== undefined || damage !== undefined) this.#fail(this.#log.failure ?? error);
       if (damage === undefined) this.#snapshotter.warnOf(error);
       else this.#reportUnsaved(new Error(damage));
@@ -632,12 +636,16 @@ export class DiskStore implements Store {
       await this.#log.renew();
     } catch (error) {
       this.#fail(error);
+      // A stop reports the damage itself, because the advice to take a backup would come too late.
+      const damage = this.#isClosing ? undefined : this.#snapshotter.damage();
+      if (damage !== undefined) this.#snapshotter.warnOfDamage(damage, 'a repair of the log', error);
       this.#repairLater();
       return;
     }
     this.#retry = undefined;
     this.#resume(this.#directoryError === undefined ? 'the disk works again' : 'the data directory is back');
     this.#directoryError = undefined;
+    void this.#snapshotter.replaceDamagedFiles();
   }
 
   /**

@@ -8,8 +8,8 @@
  *
  * - The data directory is missing or replaced (see directory-check.ts). Each snapshot checks for that, and the store then
  *   refuses increments.
- * - An older segment has been deleted, or has another length. A failed snapshot then tells the operator how to save the
- *   counts.
+ * - `counters.json` or an older segment is damaged (see damage.ts). A snapshot replaces such a file, and a failed snapshot
+ *   tells the operator how to save the counts.
  */
 import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import { type Timer, pause } from '../../../common/runtime/clock.ts';
@@ -17,6 +17,8 @@ import type { Counter } from '../counters.ts';
 import { partsOf } from '../../../common/crdt/counter-state.ts';
 import { asError } from '../../../common/runtime/error.ts';
 import { isFull } from '../../../common/runtime/files.ts';
+import { atMostHourly, type Log } from '../../../common/runtime/log.ts';
+import { type Damage, damagedFiles, describeDamage, isOfSnapshot } from './damage.ts';
 import { DirectoryError } from './directory-check.ts';
 import type { Snapshot } from './record.ts';
 import {
@@ -26,7 +28,7 @@ import {
   snapshotSlices,
   writeTemporarySnapshot,
 } from './snapshot.ts';
-import { damageIn, Truncation, type TruncationOptions } from './truncation.ts';
+import { Truncation, type TruncationOptions } from './truncation.ts';
 
 interface SnapshotterOptions extends TruncationOptions {
   /** The size of the existing `counters.json` in bytes, or undefined if there is none. */
@@ -56,6 +58,7 @@ const PAUSE_MS = 2;
 export class Snapshotter {
   readonly #options: SnapshotterOptions;
   readonly #truncation: Truncation;
+  readonly #warnHourly: Log;
   /** Whether there are changes that `counters.json` may not include yet. */
   #behind: boolean;
   /**
@@ -79,6 +82,7 @@ export class Snapshotter {
   constructor(options: SnapshotterOptions) {
     this.#options = options;
     this.#truncation = new Truncation(options);
+    this.#warnHourly = atMostHourly(options.clock, options.warn);
     this.#behind = options.snapshotBytes === undefined;
     this.#hasWritten(options.snapshotBytes ?? 0);
   }
@@ -150,21 +154,54 @@ export class Snapshotter {
   }
 
   /**
-   * Logs the first of a series of failed snapshots, and the first that finds a damaged segment. The store reports a
-   * failure of the log itself, and a missing directory, in which all segments seem to be deleted.
+   * Describes the damaged files, or returns undefined if there are none. It also returns undefined once the directory has
+   * been found missing or replaced, which the store reports instead.
    */
+  damage(): string | undefined {
+    const damaged = this.#options.log.failure instanceof DirectoryError ? [] : damagedFiles(this.#options);
+    return damaged.length === 0 ? undefined : describeDamage(damaged);
+  }
+
+  /**
+   * Starts a snapshot if a file is damaged, because the next one can be hours away. A snapshot that is running may have met
+   * a log that was still unwritable, so this looks for damage when that snapshot has ended.
+   */
+  async replaceDamagedFiles(): Promise<void> {
+    await this.#running;
+    if (!this.#closing && this.#running === undefined && this.damage() !== undefined) this.#start();
+  }
+
+  /** Logs the first of a series of failed snapshots, and any new damage. The store reports a failure of the log itself. */
   warnOf(error: unknown): void {
     const { log, warn } = this.#options;
-    const damage = log.failure instanceof DirectoryError ? undefined : damageIn(log);
-    const subject = damage ?? SNAPSHOT_FILE;
-    if (subject === this.#warnedOf || (damage === undefined && error === log.failure)) return;
-    this.#warnedOf = subject;
-    const { message } = asError(error);
-    const remedy = isFull(error) ? 'free some space' : 'fix that error';
+    const damage = this.damage();
+    if (damage !== undefined) return this.warnOfDamage(damage, 'a snapshot', error);
+    if (this.#warnedOf === SNAPSHOT_FILE || error === log.failure) return;
+    this.#warnedOf = SNAPSHOT_FILE;
     warn(
-      damage === undefined
-        ? `${SNAPSHOT_FILE} cannot be written (${message}): trying again. No increments are lost, but the log grows until a snapshot succeeds`
-        : `a snapshot has failed (${message}), and ${damage}, so the next start would fail: ${remedy}, or else stop the clients and download a backup with GET /backup before you stop the server`,
+      `${SNAPSHOT_FILE} cannot be written (${asError(error).message}): trying again. No increments are lost, but the log grows until a snapshot succeeds`,
+    );
+  }
+
+  /** Says how to save the counts after `work` has failed with `error`, unless the latest warning was about this damage. */
+  warnOfDamage(damage: string, work: 'a snapshot' | 'a repair of the log', error: unknown): void {
+    if (this.#warnedOf === damage) return;
+    this.#warnedOf = damage;
+    const remedy = isFull(error) ? 'free some space' : 'fix that error';
+    this.#options.warn(
+      `${work} has failed (${asError(error).message}), and ${damage}, so the next start would fail: ${remedy}, or else stop the clients and download a backup with GET /backup before you stop the server`,
+    );
+  }
+
+  /** Names the files that were `damaged` before a snapshot, and that the snapshot or its truncation has replaced. */
+  #warnOfReplaced(damaged: readonly Damage[]): void {
+    if (damaged.length === 0) return;
+    const remaining = new Set(damagedFiles(this.#options).map(({ name }) => name));
+    const replaced = damaged.filter(({ name }) => !remaining.has(name));
+    if (replaced.length === 0) return;
+    const parts = new Set(replaced.map((damage) => (isOfSnapshot(damage) ? 'its snapshot' : 'its log')));
+    this.#warnHourly(
+      `${describeDamage(replaced)}, so the server has rewritten ${[...parts].join(' and ')}: keep cleaning jobs and other programs away from the data directory, or the next start can fail`,
     );
   }
 
@@ -216,10 +253,16 @@ export class Snapshotter {
     const snapshot = { logFrom: oldest, slices };
     // A large snapshot takes seconds, during which the directory can be replaced.
     await log.checkDirectory('replaced');
-    await log.append({ snapshot });
-    await this.#place(snapshot);
-    if (oldest < newest && this.#truncation.followsSnapshot(rotates))
-      await this.#truncation.removeBefore(newest, snapshot);
+    const damaged = damagedFiles(this.#options);
+    try {
+      await log.append({ snapshot });
+      await this.#place(snapshot);
+      if (oldest < newest && this.#truncation.followsSnapshot(rotates))
+        await this.#truncation.removeBefore(newest, snapshot);
+    } finally {
+      // A truncation can fail after it has replaced a damaged segment, which no later check would find.
+      this.#warnOfReplaced(damaged);
+    }
   }
 
   /**

@@ -25,9 +25,9 @@ import type { Files } from '../../../common/runtime/files.ts';
 import { atMostHourly, type Log } from '../../../common/runtime/log.ts';
 import { bytesOfRecord, type IdempotencyRecord } from '../idempotency.ts';
 import { ENTRY_CHARS } from '../visit-entry.ts';
+import { areOlderSegmentsInDoubt } from './damage.ts';
 import type { Snapshot } from './record.ts';
 import type { Committed } from './recovery.ts';
-import { segmentName } from './segment.ts';
 import type { WriteAheadLog } from './write-ahead-log.ts';
 
 export interface TruncationOptions extends Committed {
@@ -58,7 +58,6 @@ const ROOM_INTERVAL_MS = 5000;
 export class Truncation {
   readonly #options: TruncationOptions;
   readonly #warnOfRoom: Log;
-  readonly #warnOfDamage: Log;
   #recordBytes = RECORD_BYTES.running;
   /** When the disk last had too little room. */
   #lackedRoomMs = -Infinity;
@@ -66,7 +65,6 @@ export class Truncation {
   constructor(options: TruncationOptions) {
     this.#options = options;
     this.#warnOfRoom = atMostHourly(options.clock, options.warn);
-    this.#warnOfDamage = atMostHourly(options.clock, options.warn);
   }
 
   /**
@@ -83,7 +81,7 @@ export class Truncation {
    * when the snapshot began, or that the server is stopping. The room can have changed since then.
    */
   followsSnapshot(isWanted: boolean): boolean {
-    if (this.#options.log.doubtAboutOlder() !== undefined) return true;
+    if (areOlderSegmentsInDoubt(this.#options)) return true;
     return (isWanted || this.#isCheap()) && this.#checkRoom();
   }
 
@@ -98,7 +96,6 @@ export class Truncation {
    */
   async removeBefore(end: number, { slices }: Snapshot): Promise<void> {
     const { idempotencyRecords, log } = this.#options;
-    const damage = damageIn(log);
     await this.#copyVisitors();
     const ids = idempotencyRecords.idsBefore(end);
     for (let segment = log.oldest; segment < end; segment++) {
@@ -108,11 +105,6 @@ export class Truncation {
       await log.checkDirectory();
       await log.removeBefore(segment + 1);
     }
-    // A truncation that fails needs other advice, which snapshotter.ts gives.
-    if (damage === undefined) return;
-    this.#warnOfDamage(
-      `${damage}, so the server has rewritten its log: keep cleaning jobs and other programs away from the data directory, or the next start can fail`,
-    );
   }
 
   /**
@@ -142,7 +134,7 @@ export class Truncation {
     if (mayHaveRoom(files, neededBytes)) return true;
     this.#lackedRoomMs = clock.nowMs();
     this.#warnOfRoom(
-      `the disk is nearly full, and the log cannot shrink until ${Math.ceil(neededBytes / 1e6)} MB are free: make room, but do not delete the .log files in the data directory, which hold counts`,
+      `the disk is nearly full, and the log cannot shrink until ${Math.ceil(neededBytes / 1e6)} MB are free: make room, but do not delete the .log files or counters.json in the data directory, which hold counts`,
     );
     return false;
   }
@@ -188,17 +180,6 @@ export class Truncation {
     }
     if (copies.size > 0) await append();
   }
-}
-
-/**
- * Describes an older segment that has been deleted or has another length, or returns undefined if there is none. No server
- * starts on such a log until a truncation has replaced the segment.
- */
-export function damageIn(log: WriteAheadLog): string | undefined {
-  const doubt = log.doubtAboutOlder();
-  if (doubt === undefined || doubt.kind === 'unverified') return undefined;
-  const finding = doubt.kind === 'deleted' ? 'deleted or emptied' : 'shortened or extended';
-  return `${segmentName(doubt.segment)} has been ${finding}`;
 }
 
 /**

@@ -62,15 +62,6 @@ export interface Log {
   readonly unsynced: readonly string[];
 }
 
-/**
- * A reason not to rely on the older segments. A segment is `deleted` if its file is gone or empty, and `resized` if the
- * file has another length than was written. It is `unverified` if its length cannot be read, or if it has been put back
- * after the directory was missing or replaced.
- */
-type Doubt =
-  | { readonly kind: 'deleted' | 'resized'; readonly segment: number }
-  | { readonly kind: 'unverified' };
-
 /** Returns the state of the log in an empty data directory, before the first segment has been written. */
 export const emptyLog = (identity: Identity): Log => ({
   newest: {
@@ -257,15 +248,19 @@ export class WriteAheadLog {
     return this.newest - this.#log.older.length;
   }
 
-  /** Returns why a segment other than the newest may be lost or damaged, or undefined if nothing suggests that. */
-  doubtAboutOlder(): Doubt | undefined {
-    let isUnreadable = false;
-    for (const { head, bytes } of this.#log.older) {
-      const length = this.#directory.lengthOf(head.number);
-      if (length === undefined) isUnreadable = true;
-      else if (length !== bytes) return { kind: length === 0 ? 'deleted' : 'resized', segment: head.number };
-    }
-    return isUnreadable || this.oldest < this.#putBackBefore ? { kind: 'unverified' } : undefined;
+  /** The name and the length in bytes of each segment except the newest, oldest first. */
+  get olderSegments(): { readonly name: string; readonly bytes: number }[] {
+    return this.#log.older.map(({ head, bytes }) => ({ name: segmentName(head.number), bytes }));
+  }
+
+  /** Whether a segment has been put back after the directory was missing or replaced, and has not been verified. */
+  get hasPutBackSegments(): boolean {
+    return this.oldest < this.#putBackBefore;
+  }
+
+  /** The snapshots that `counters.json` may match. */
+  get snapshots(): readonly Snapshot[] {
+    return this.#log.snapshots;
   }
 
   /**
@@ -404,6 +399,11 @@ export class WriteAheadLog {
     // The first look runs beside the appends, so that it does not delay them. A finding is confirmed between two
     // operations, so that the log never fails during a write, or because it was changing its own files.
     if ((await this.#inspect()) !== undefined) await this.#afterEarlier(() => this.#checkDirectory(only));
+  }
+
+  /** Whether the data directory is neither missing nor replaced. Unlike `checkDirectory`, this changes nothing. */
+  async isInPlace(): Promise<boolean> {
+    return (await this.#inspect()) === undefined;
   }
 
   async #checkDirectory(only?: 'replaced'): Promise<void> {

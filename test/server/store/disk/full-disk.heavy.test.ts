@@ -97,7 +97,9 @@ describe('a store whose disk has no room for a copy of its visitors', () => {
   test('warns once an hour how much room it needs, and that the files of the log must stay', async () => {
     const sim = await waiting();
     await trickle(sim, 60);
-    expect(sim.warnings).toEqual([expect.stringMatching(/until 2 MB are free.* not delete the \.log files/)]);
+    expect(sim.warnings).toEqual([
+      expect.stringMatching(/until 2 MB are free.* not delete the \.log files or counters\.json/),
+    ]);
     await sim.pass(HOUR_MS);
     await trickle(sim, 60);
     expect(sim.warnings).toEqual([expect.stringMatching(NO_ROOM), expect.stringMatching(NO_ROOM)]);

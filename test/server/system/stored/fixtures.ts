@@ -83,6 +83,7 @@ export async function expectWhole(fixture: string, store: readonly string[]): Pr
   expect(await countNew(second)).toBe(5);
   expect(await countersOf(second)).toEqual([...expected, expect.objectContaining({ key: '~new', value: 5 })]);
   await second.kill('SIGTERM');
+  expect(first.stderr + second.stderr).not.toMatch(/has been (?:deleted|shortened)/);
   // On etcd, each log entry has a checksum of the results that its writer computed.
   expect(first.stderr + second.stderr).not.toContain('different results');
 }
