@@ -55,6 +55,7 @@ const TEST_PROGRAMS = {
   'test/bench/idle': 'test/bench/idle.ts',
   'test/bench/truncation': 'test/bench/truncation.ts',
   'test/bench/import': 'test/bench/import.ts',
+  'test/bench/merge': 'test/bench/merge.ts',
   'test/bench/moved': 'test/bench/moved.ts',
   'test/bench/log': 'test/bench/long-log.ts',
   'test/bench/growth': 'test/bench/growth/main.ts',

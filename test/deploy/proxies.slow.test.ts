@@ -159,18 +159,24 @@ describe.skipIf(!hasProxy('nginx'))(`nginx${proxySuffix('nginx')}`, () => {
     expect((await server.read('likes')).value).toBe(increments);
   });
 
-  test('merge-export.mjs finishes through nginx with more counters than its burst allows', async () => {
+  test('merge-export.mjs gives exact counts through nginx, with more requests than its burst allows', async () => {
     const server = await startServer({ env: { TOKEN } });
     const { port } = await ProxyProcess.start('nginx', server, 'localhost');
     const file = join(temporaryDirectory(), 'export.json');
-    const counters = Array.from({ length: 40 }, (_, n) => [`page/${n + 1}`, { old: n + 1 }]);
+    // Each lower bound takes a request of its own, and ends a batch.
+    const counters = Array.from({ length: 6000 }, (_, n) => [
+      `page/${n}`,
+      n < 800 && n % 40 === 0 ? { '': n + 1 } : { old: n + 1 },
+    ]);
     writeFileSync(file, JSON.stringify(Object.fromEntries(counters)));
     const env = { ...minimalEnv(), TOKEN, NODE_EXTRA_CA_CERTS: tlsFixture('ca.pem') };
     const exit = await run(process.execPath, ['docs/merge-export.mjs', file, `https://127.0.0.1:${port}`], {
       env,
     });
-    expect(exit).toMatchObject({ status: 0, stdout: 'merged 40 counters\n' });
-    expect((await server.read('page/40')).value).toBe(40);
+    expect(exit).toMatchObject({ status: 0, stdout: 'merged 6000 counters\n' });
+    const args = ['export', '--url', `http://127.0.0.1:${server.port}`];
+    const exported = await run('bin/g-counter-server', args, { env });
+    expect(JSON.parse(exported.stdout)).toEqual(Object.fromEntries(counters));
   });
 
   test('nginx does not rate-limit an address that is listed as exempt', async () => {

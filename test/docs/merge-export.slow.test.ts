@@ -1,4 +1,4 @@
-/** Runs docs/merge-export.mjs behind a proxy that limits rates. The script's pauses take no real time. */
+/** Runs docs/merge-export.mjs behind a proxy that limits rates or is slow. The script's pauses take no real time. */
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
@@ -17,10 +17,18 @@ writeFileSync(
   globalThis.setTimeout = (task, ms) => setImmediate(task, (nowMs += ms));`,
 );
 
-const mergeAt = (address: string): Promise<Exit> =>
-  run(process.execPath, ['--require', clock, 'docs/merge-export.mjs', file, `http://${address}`]);
+const mergeAt = (address: string, exported = file, preload = clock): Promise<Exit> =>
+  run(process.execPath, ['--require', preload, 'docs/merge-export.mjs', exported, `http://${address}`]);
 
-test('merge-export.mjs says that it waits, and finishes, if each counter gets 429 for just under a minute', async () => {
+/** Returns the path of an export with this many counters. */
+function withCounters(length: number): string {
+  const path = join(directory, `${length}.json`);
+  const counters = Array.from({ length }, (_, n) => [`k${n}`, { old: 1 }]);
+  writeFileSync(path, JSON.stringify(Object.fromEntries(counters)));
+  return path;
+}
+
+test('merge-export.mjs says that it waits, and finishes, if each request gets 429 for just under a minute', async () => {
   const server = await startServer();
   let requests = 0;
   const proxy = await Proxy.open(server.port, () =>
@@ -61,5 +69,34 @@ test('merge-export.mjs stops at once at a refusal other than 429', async () => {
   expect(await mergeAt(proxy.address)).toMatchObject({
     status: 1,
     stderr: 'a: no token; it is safe to run this script again\n',
+  });
+});
+
+test('merge-export.mjs stops at once if a batch gets a status that is not about one counter, and says how far it has got', async () => {
+  const server = await startServer();
+  const paths: string[] = [];
+  const proxy = await Proxy.open(server.port, ({ path }) => (paths.push(path) < 2 ? 'whole' : [503, 'down']));
+  expect(await mergeAt(proxy.address, withCounters(2500))).toEqual({
+    status: 1,
+    stdout: '',
+    stderr: 'after 1000 of 2500 counters: down; it is safe to run this script again\n',
+  });
+  expect(paths).toEqual(['/counters/merge', '/counters/merge']);
+});
+
+test('merge-export.mjs reports its progress every 10 s', async () => {
+  const server = await startServer();
+  // Each request takes 4 s on the script's clock.
+  const slowClock = join(directory, 'slow-clock.cjs');
+  writeFileSync(
+    slowClock,
+    `let nowMs = 0;
+    performance.now = () => nowMs;
+    require('node:diagnostics_channel').subscribe('http.client.request.start', () => (nowMs += 4000));`,
+  );
+  expect(await mergeAt(`127.0.0.1:${server.port}`, withCounters(7000), slowClock)).toEqual({
+    status: 0,
+    stdout: 'merged 7000 counters\n',
+    stderr: 'merged 3000 of 7000 counters\nmerged 6000 of 7000 counters\n',
   });
 });

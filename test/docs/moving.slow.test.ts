@@ -28,7 +28,7 @@ async function startReader() {
     /** Writes the file of the job, in which the home page has `views`. */
     download: (views: number) => write('views.csv', `path,views\n/,${views}\n/tea/,1400\n/fog/,7\n`),
     /** Loads the image with which docs/views.js counts the home page. */
-    async visit(times: number) {
+    visit: async (times: number) => {
       for (let n = 0; n < times; n++) await server.get('/views/views%2Findex.html.svg');
     },
   };
