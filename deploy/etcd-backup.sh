@@ -470,12 +470,18 @@ refuse_unmerged_export() {
     fail "$export_file exists, and may have counts that etcd lacks" "$(choices_for_export 'To go on')" "$1"
 }
 
+# Only a syntax error shows that the file is incomplete. Any other error, such as a lack of memory, ends the script.
 is_complete_export() {
   verdict=$(run_node '
     try {
       JSON.parse(require("node:fs").readFileSync(0));
       console.log("complete");
-    } catch {}' < "$1") || fail "could not check the export"
+    } catch (error) {
+      if (!(error instanceof SyntaxError)) {
+        console.error(String(error));
+        process.exitCode = 1;
+      }
+    }' < "$1") || fail "could not check the export: fix the error above, and try again"
   [ "$verdict" = complete ]
 }
 
@@ -511,7 +517,8 @@ read_export() {
   is_complete_export "$scratch/export" || fail "$1 is cut off or not a JSON export: use another file"
 }
 
-# Waits until the server $1 is healthy, and sets `server` to its container. The older Compose has no --wait.
+# Waits until the server $1 is healthy. Sets `server` to its container, and `counter_count` to the number of counters
+# that it reports. The older Compose has no --wait.
 wait_for_server() {
   server=$(container_of "$1" --all)
   attempt=1
@@ -527,6 +534,7 @@ wait_for_server() {
     attempt=$((attempt + 1))
     sleep 1
   done
+  counter_count=$(sed -n 's/.*"counters":\([0-9]*\).*/\1/p' "$scratch/log")
 }
 
 # Starts etcd and one server, but not the proxy, and merges the export that read_export has copied.
@@ -536,11 +544,11 @@ merge_export() {
   quietly compose up --detach "$first_server" || fail "could not start $first_server"
   wait_for_server "$first_server"
   # The token is read inside the container, because other users can see the arguments of a process. tr removes what
-  # editors on Windows add to a file.
-  quietly docker exec --interactive "$server" sh -c '
+  # editors on Windows add to a file. The merge reports its progress and its errors on stderr.
+  docker exec --interactive "$server" sh -c '
     TOKEN=$(LC_ALL=C tr -cd "!-~\n" < "$TOKEN_FILE" | grep -m 1 "^[^#]") \
       exec node --input-type=module -e "$1" merge /dev/stdin http://127.0.0.1:8080' \
-    sh "$(cat "$merge_script")" < "$scratch/export" || fail "could not merge the export"
+    sh "$(cat "$merge_script")" < "$scratch/export" > /dev/null || fail "could not merge the export"
 }
 
 start() {
@@ -550,7 +558,9 @@ start() {
   for service in $servers; do
     wait_for_server "$service"
   done
-  echo 'All containers are running. Read a counter that you know.'
+  # A snapshot from before a change of the prefix in STORE gives healthy servers without any counter.
+  echo "All containers are running. Number of counters: $counter_count"
+  echo 'Read a counter that you know.'
 }
 
 # Fails if $1 is missing because a merge has renamed it. The script does not merge the dated file unasked, because that

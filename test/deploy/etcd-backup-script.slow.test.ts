@@ -222,6 +222,29 @@ describe('if Docker cuts the output of a container short and exits with 0', () =
   });
 });
 
+test.each(['export', 'merge ../export', 'convert ../export'])(
+  'if the check of an export fails with another error than a syntax error, "%s" shows that error, and does not call the file incomplete',
+  async (command) => {
+    const docker = stack();
+    // Reading a directory fails with EISDIR.
+    const fault = { MOMENT: 'JSON.parse', EVENT: 'exec < .' };
+    const { status, stderr } = await docker.run(`script ${command}`, fault);
+    expect([status, docker.files(), docker.isRunning('proxy')]).toEqual([1, ['backup.db'], true]);
+    expect(stderr).toMatch(/^.*EISDIR.*\n.*could not check the export.*\n$/);
+  },
+);
+
+test.each(['start', 'merge ../export'])('"%s" prints the number of counters', async (command) => {
+  const { status, stdout } = await stack().run(`script ${command}`);
+  expect([status, stdout]).toEqual([0, expect.stringContaining('Number of counters: 20000\n')]);
+});
+
+test.each(['merge', 'convert'])('%s shows the progress of its merge on stderr', async (command) => {
+  const { status, stdout, stderr } = await stack().run(`script ${command} ../export`);
+  expect([status, stderr]).toEqual([0, expect.stringContaining('merged 1000 of 20000 counters\n')]);
+  expect(stdout).not.toContain('merged 20000');
+});
+
 test('save prints only the name of a file that has the whole snapshot', async () => {
   const docker = new MockDocker().addContainers();
   const exit = await docker.run('script save');

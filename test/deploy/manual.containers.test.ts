@@ -256,7 +256,7 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       operator.write('counters-later.json', whole);
       await operator.attemptWith({ moment: 'merge /dev/stdin', event: 'exit 1' }, MERGE);
       expect(await operator.list('container')).not.toContain(await containerOf(operator, 'proxy'));
-      await operator.follow(MERGE);
+      expect(await operator.follow(MERGE)).toContain('Number of counters: 1\n');
       expect(await runJobs(started, 'a')).toBe(151);
       await add(7);
       const merged = mergedFileIn((await operator.attempt(MERGE)).stderr);
@@ -274,6 +274,20 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
         expect(readdirSync(operator.directory).join()).not.toMatch(/counters-later|unfinished/);
         await allHave(158);
       }
+    });
+
+    test('a snapshot from before a new prefix starts with 0 counters and says so, and has its counts under the old prefix', async () => {
+      const { operator, add, allHave, backUp } = await start(ON_ETCD);
+      const backup = await backUp();
+      const file = 'deploy/compose.etcd.yaml';
+      const original = operator.read(file);
+      operator.write(file, original.replace(/STORE: .*/, '$&/repaired'));
+      await operator.follow(ON_ETCD.apply);
+      await add(7);
+      expect(await operator.follow(ON_ETCD.restore, { backup })).toContain('Number of counters: 0\n');
+      operator.write(file, original);
+      expect(await operator.follow(`${ETCD_SCRIPT} start`)).toContain('Number of counters: 1\n');
+      await allHave(100);
     });
 
     test('an export can be turned into a snapshot, or merged into a new store that keeps its own counts', async () => {

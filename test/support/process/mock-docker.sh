@@ -73,8 +73,13 @@ case $command in
   exec)
     case $call in
       *'etcdctl get'*) echo '"Revision" : 7' ;;
+      *'g-counter-server health'*) echo '{"status":"ok","node_id":"node-1","counters":20000,"once_days":30}' ;;
       *'export --store'*) output export ;;
-      *'merge /dev/stdin'*) echo "merged $(cat)" >> changes ;;
+      *'merge /dev/stdin'*)
+        echo 'merged 1000 of 20000 counters' >&2
+        echo "merged $(cat)" >> changes
+        echo 'merged 20000 counters'
+        ;;
     esac
     ;;
   run)
