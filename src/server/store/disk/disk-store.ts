@@ -637,7 +637,8 @@ export class DiskStore implements Store {
     } catch (error) {
       this.#fail(error);
       // A stop reports the damage itself, because the advice to take a backup would come too late.
-      const damage = this.#isClosing ? undefined : this.#snapshotter.damage();
+      const mayAdvise = !this.#isClosing && this.#directoryError === undefined;
+      const damage = mayAdvise ? this.#snapshotter.damage() : undefined;
       if (damage !== undefined) this.#snapshotter.warnOfDamage(damage, 'a repair of the log', error);
       this.#repairLater();
       return;

@@ -28,7 +28,7 @@ import {
   snapshotSlices,
   writeTemporarySnapshot,
 } from './snapshot.ts';
-import { Truncation, type TruncationOptions } from './truncation.ts';
+import { ROOM_INTERVAL_MS, Truncation, type TruncationOptions } from './truncation.ts';
 
 interface SnapshotterOptions extends TruncationOptions {
   /** The size of the existing `counters.json` in bytes, or undefined if there is none. */
@@ -55,6 +55,8 @@ const MAX_RETRY_MS = 30_000;
 /** The pause between two slices of a snapshot, which leaves most of the processor time for requests. */
 const PAUSE_MS = 2;
 
+const FREE_SPACE = 'free some space';
+
 export class Snapshotter {
   readonly #options: SnapshotterOptions;
   readonly #truncation: Truncation;
@@ -66,6 +68,8 @@ export class Snapshotter {
    */
   #hasLogged = false;
   #timer: Timer | undefined;
+  /** The timer for the next look at the free space, while a damaged segment waits for room. */
+  #roomTimer: Timer | undefined;
   #running: Promise<void> | undefined;
   #snapshotBytes = 0;
   /** The earliest time for the next snapshot. One starts sooner only if the log grows too large or the store closes. */
@@ -120,6 +124,7 @@ export class Snapshotter {
     this.#closing = true;
     this.#truncation.hurry();
     this.#timer?.cancel();
+    this.#roomTimer?.cancel();
     await this.#running;
     return this.#behind || this.#hasLogged;
   }
@@ -153,28 +158,42 @@ export class Snapshotter {
     );
   }
 
-  /**
-   * Describes the damaged files, or returns undefined if there are none. It also returns undefined once the directory has
-   * been found missing or replaced, which the store reports instead.
-   */
+  /** Describes the damaged files, or returns undefined if there are none. The result means nothing in a missing or replaced directory. */
   damage(): string | undefined {
-    const damaged = this.#options.log.failure instanceof DirectoryError ? [] : damagedFiles(this.#options);
+    const damaged = damagedFiles(this.#options);
     return damaged.length === 0 ? undefined : describeDamage(damaged);
   }
 
   /**
-   * Starts a snapshot if a file is damaged, because the next one can be hours away. A snapshot that is running may have met
-   * a log that was still unwritable, so this looks for damage when that snapshot has ended.
+   * Starts a snapshot if a file is damaged, because the next one can be hours away. Call this after a repair of the log.
+   * For a damaged segment, this waits until the disk has room for the truncation, whose remains would otherwise take the
+   * room that the operator has just freed.
    */
   async replaceDamagedFiles(): Promise<void> {
+    const { clock, log } = this.#options;
+    // A snapshot that is running may fail because it began before the repair.
     await this.#running;
-    if (!this.#closing && this.#running === undefined && this.damage() !== undefined) this.#start();
+    this.#roomTimer?.cancel();
+    if (this.#closing || this.#running !== undefined || log.failure !== undefined) return;
+    const damaged = damagedFiles(this.#options);
+    if (damaged.length === 0) {
+      // If the operator has put a file back, the same damage needs another warning.
+      if (this.#warnedOf !== SNAPSHOT_FILE) this.#warnedOf = undefined;
+    } else if (damaged.every(isOfSnapshot) || this.#truncation.checkRoom()) {
+      this.#start();
+    } else {
+      this.#adviseOn(describeDamage(damaged), 'the disk has too little room for a truncation', FREE_SPACE);
+      this.#roomTimer = clock.after(ROOM_INTERVAL_MS, () => void this.replaceDamagedFiles());
+    }
   }
 
-  /** Logs the first of a series of failed snapshots, and any new damage. The store reports a failure of the log itself. */
+  /**
+   * Logs the first of a series of failed snapshots, and the first that finds a damaged file. The store reports a failure
+   * of the log itself, and a missing directory, in which all files seem to be deleted.
+   */
   warnOf(error: unknown): void {
     const { log, warn } = this.#options;
-    const damage = this.damage();
+    const damage = log.failure instanceof DirectoryError ? undefined : this.damage();
     if (damage !== undefined) return this.warnOfDamage(damage, 'a snapshot', error);
     if (this.#warnedOf === SNAPSHOT_FILE || error === log.failure) return;
     this.#warnedOf = SNAPSHOT_FILE;
@@ -183,13 +202,18 @@ export class Snapshotter {
     );
   }
 
-  /** Says how to save the counts after `work` has failed with `error`, unless the latest warning was about this damage. */
+  /** Reports that `work` has failed with `error` while a file is damaged. */
   warnOfDamage(damage: string, work: 'a snapshot' | 'a repair of the log', error: unknown): void {
+    const obstacle = `${work} has failed (${asError(error).message})`;
+    this.#adviseOn(damage, obstacle, isFull(error) ? FREE_SPACE : 'fix that error');
+  }
+
+  /** Says how to save the counts, unless the latest warning was about the same damage. */
+  #adviseOn(damage: string, obstacle: string, remedy: string): void {
     if (this.#warnedOf === damage) return;
     this.#warnedOf = damage;
-    const remedy = isFull(error) ? 'free some space' : 'fix that error';
     this.#options.warn(
-      `${work} has failed (${asError(error).message}), and ${damage}, so the next start would fail: ${remedy}, or else stop the clients and download a backup with GET /backup before you stop the server`,
+      `${obstacle}, and ${damage}, so the next start would fail: ${remedy}, or else stop the clients and download a backup with GET /backup before you stop the server`,
     );
   }
 

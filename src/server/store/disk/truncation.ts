@@ -52,8 +52,8 @@ export const MIN_LOG_BYTES = 16 * 2 ** 20;
 const RECORD_BYTES = { running: 65_536, stopping: 2 ** 20 };
 /** The typical number of bytes that an idempotency record takes in the log, in addition to its size in memory. */
 const ENCODING_BYTES = 30;
-/** After the disk had too little room, commits do not ask for its free space again for this long. */
-const ROOM_INTERVAL_MS = 5000;
+/** After the disk had too little room, the server does not ask for its free space again for this long. */
+export const ROOM_INTERVAL_MS = 5000;
 
 export class Truncation {
   readonly #options: TruncationOptions;
@@ -73,7 +73,7 @@ export class Truncation {
    */
   isUrgent(snapshotBytes: number): boolean {
     if (this.#options.clock.nowMs() - this.#lackedRoomMs < ROOM_INTERVAL_MS) return false;
-    return this.#hasOutgrown(snapshotBytes) && this.#checkRoom();
+    return this.#hasOutgrown(snapshotBytes) && this.checkRoom();
   }
 
   /**
@@ -82,7 +82,21 @@ export class Truncation {
    */
   followsSnapshot(isWanted: boolean): boolean {
     if (areOlderSegmentsInDoubt(this.#options)) return true;
-    return (isWanted || this.#isCheap()) && this.#checkRoom();
+    return (isWanted || this.#isCheap()) && this.checkRoom();
+  }
+
+  /** Returns whether the disk may have room for the copy of the visitors. Warns if it has not. */
+  checkRoom(): boolean {
+    const { files, clock, visitors, minLogBytes } = this.#options;
+    const copyBytes = ENTRY_CHARS * visitors.size;
+    // The margin is for the increments that are written during the copy.
+    const neededBytes = copyBytes + Math.min(copyBytes, minLogBytes);
+    if (mayHaveRoom(files, neededBytes)) return true;
+    this.#lackedRoomMs = clock.nowMs();
+    this.#warnOfRoom(
+      `the disk is nearly full, and the log cannot shrink until ${Math.ceil(neededBytes / 1e6)} MB are free: make room, but do not delete the .log files or counters.json in the data directory, which hold counts`,
+    );
+    return false;
   }
 
   /** Switches to large records, also in a truncation that has already begun. Call this when the server stops. */
@@ -123,20 +137,6 @@ export class Truncation {
    */
   #isCheap(): boolean {
     return this.#bytesToCopy() < this.#options.minLogBytes / 2;
-  }
-
-  /** Returns whether the disk may have room for the copy of the visitors. Warns if it has not. */
-  #checkRoom(): boolean {
-    const { files, clock, visitors, minLogBytes } = this.#options;
-    const copyBytes = ENTRY_CHARS * visitors.size;
-    // The margin is for the increments that are written during the copy.
-    const neededBytes = copyBytes + Math.min(copyBytes, minLogBytes);
-    if (mayHaveRoom(files, neededBytes)) return true;
-    this.#lackedRoomMs = clock.nowMs();
-    this.#warnOfRoom(
-      `the disk is nearly full, and the log cannot shrink until ${Math.ceil(neededBytes / 1e6)} MB are free: make room, but do not delete the .log files or counters.json in the data directory, which hold counts`,
-    );
-    return false;
   }
 
   /**

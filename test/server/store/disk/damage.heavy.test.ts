@@ -57,7 +57,9 @@ describe.each<[string, string, (files: MemoryFiles) => void]>([
   ],
 ])('if counters.json is %s while the store runs,', (_, finding, damage) => {
   const damaged = `${SNAPSHOT} has been ${finding}`;
-  const rewritten = expect.stringMatching(`^${damaged}, so the server has rewritten.*cleaning jobs`);
+  const rewritten = expect.stringMatching(
+    `^${damaged}, so the server has rewritten its snapshot:.*cleaning jobs`,
+  );
   const advice = expect.stringMatching(`${damaged}.*free some space.*backup.*before you stop`);
 
   test('a stop writes the file again although no counter has changed, and warns', async () => {
@@ -133,6 +135,55 @@ describe.each<[string, string, (files: MemoryFiles) => void]>([
   });
 });
 
+describe('on a full disk, a deleted counters.json', () => {
+  const ADVICE = /counters\.json has been deleted.*backup/;
+  const advicesOf = (sim: SimDiskStore): string[] => sim.warnings.filter((line) => ADVICE.test(line));
+
+  test('is named again if it has been put back, and is deleted once more', async () => {
+    const sim = await restarted();
+    const bytes = sim.files.bytes(SNAPSHOT);
+    for (const times of [1, 2]) {
+      await fill(sim);
+      sim.files.delete(SNAPSHOT);
+      await sim.pass(2100);
+      expect(advicesOf(sim)).toHaveLength(times);
+      sim.files.put(SNAPSHOT, bytes);
+      sim.files.leaveFree(5e6);
+      await sim.pass(2100);
+    }
+  });
+
+  test('is named after the directory has been missing and is back, and a stop with room then saves the counts', async () => {
+    const sim = await restarted();
+    await fill(sim);
+    const list = vi.spyOn(sim.files, 'list').mockRejectedValue(new DiskError('ENOENT'));
+    await sim.pass(2100);
+    expect(sim.store.failure?.message).toContain('missing');
+    list.mockRestore();
+    await sim.pass(2100);
+    sim.files.delete(SNAPSHOT);
+    await sim.pass(2100);
+    expect(advicesOf(sim)).toHaveLength(1);
+    sim.files.leaveFree(5e6);
+    expect([await countersIn(await stopped(sim)), sim.store.failure]).toEqual([COUNTERS, undefined]);
+  });
+
+  test('is written at once after a repair, even if a snapshot from before the repair is still about to fail', async () => {
+    const sim = await restarted();
+    await sim.run(sim.add('other'));
+    sim.files.fail(`sync ${SNAPSHOT}.tmp`, new DiskError('ENOSPC'));
+    const release = sim.files.hold(`sync ${SNAPSHOT}.tmp`);
+    await sim.pass(HOUR_MS);
+    await fill(sim);
+    sim.files.delete(SNAPSHOT);
+    sim.files.leaveFree(5e6);
+    await sim.pass(2100);
+    release();
+    await sim.pass(100);
+    expect(await countersIn(killed(sim))).toBe(COUNTERS);
+  });
+});
+
 describe('while the log begins with segment 1,', () => {
   async function withWholeLog(): Promise<SimDiskStore> {
     const sim = await SimDiskStore.begin(new MemoryFiles(), { limits: options.limits });
@@ -190,6 +241,41 @@ describe('a store with several segments', () => {
     await sim.pass(2100);
     expect(sim.warnings.at(-1)).toBe('counters.json can be written again');
     expect(await visitsIn(killed(sim))).toBe(VISITS.length);
+  });
+
+  test('leaves the room that is freed alone while its visitors do not fit, says how much it needs, and replaces a deleted segment within seconds of getting that', async () => {
+    const [sim, oldest] = await withSegments();
+    await fill(sim);
+    sim.files.delete(oldest);
+    sim.files.leaveFree(5e6);
+    const freeBytes = vi.spyOn(sim.files, 'freeBytes').mockReturnValue(16 * VISITS.length - 1);
+    await sim.pass(60_000);
+    expect([snapshotsOf(sim), await sim.run(sim.add('other'))]).toEqual([0, 1]);
+    expect(sim.warnings).toEqual([
+      expect.stringContaining('the disk works again'),
+      expect.stringContaining('until 1 MB are free'),
+      expect.stringMatching(`${oldest} has been deleted.*backup`),
+    ]);
+    freeBytes.mockRestore();
+    await sim.pass(5100);
+    expect(await visitsIn(killed(sim))).toBe(VISITS.length);
+  });
+
+  test('writes a deleted counters.json at once after a repair, even if its visitors do not fit', async () => {
+    const [sim] = await withSegments();
+    await fill(sim);
+    sim.files.delete(SNAPSHOT);
+    sim.files.leaveFree(5e6);
+    sim.files.freeBytes = () => 1;
+    await sim.pass(2100);
+    expect(await countersIn(killed(sim))).toBe(COUNTERS);
+  });
+
+  test('names only the oldest of several deleted segments, so that the warning stays short', async () => {
+    const [sim, oldest] = await withSegments();
+    for (const name of segmentsOf(sim.files).slice(0, -1)) sim.files.delete(name);
+    await stopped(sim);
+    expect(sim.warnings.join().match(/counters-\d+\.log/g)).toEqual([oldest]);
   });
 
   test('names counters.json too if that file is deleted after a segment', async () => {
