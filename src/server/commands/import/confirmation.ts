@@ -4,7 +4,8 @@
  * The confirmation is a typed "y", or `--yes`. Nobody reads the preview of a script, so `--yes` alone accepts neither the
  * sum of several rows of a key, nor a warning that a count may be too large. `--sum-rows` accepts the sum, and `--force`
  * accepts both. A script needs the same flags if there is nothing to write. Otherwise a nightly job would pass its first
- * trial, right after an import by hand, and fail as soon as a count has grown.
+ * trial, right after an import by hand, and fail as soon as a count has grown. The exception is the warning of
+ * counted-views.ts, which only appears if a count would grow, so that a finished import can be repeated.
  */
 import { openSync } from 'node:fs';
 import { stdin, stdout } from 'node:process';

@@ -31,7 +31,7 @@ export class CountedViews {
     if (this.#example === undefined) return [];
     const { key, views } = this.#example;
     return [
-      `the server has counted views itself, such as ${views} of ${shown(key)}. If the file has the same visits, they count twice. Import only the time before the server began to count: such a file gets this warning too, and still has to be confirmed. Or use another prefix, such as --prefix analytics. Never force a job whose file has visits that the server has counted`,
+      `the server has counted views itself, such as ${views} of ${shown(key)}. If the file has the same visits, they count twice. Import only the time before the server began to count: such a file gets this warning too, and still has to be confirmed. Or use another prefix, such as --prefix analytics. Never force a job whose file has visits that the server has counted. If earlier runs have imported such visits, see 'Repair an import that was too high' in docs/recipes.md`,
     ];
   }
 }
