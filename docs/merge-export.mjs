@@ -21,9 +21,9 @@ const headers = { 'content-type': 'application/json', ...(TOKEN && { authorizati
 const TIMEOUT_MS = 60_000;
 /** The pause after a 429, unless its Retry-After header asks for a longer one. */
 const PAUSE_MS = 1000;
-/** The script reports its progress this often, and at most this often that it waits after a 429. */
+/** The time between two reports of progress, and the shortest time between two reports of a 429. */
 const REPORT_MS = 10_000;
-/** The server takes up to 1000 counters in a body of 64 KiB, of which the list's wrapping needs a few bytes. */
+/** The server takes up to 1000 counters in a body of 64 KiB, which includes the JSON around the list. */
 const MAX_BATCH = { counters: 1000, bytes: 65_000 };
 /** These statuses refuse a single counter, which the response to a batch does not name. */
 const REFUSALS_OF_COUNTER = new Set([400, 409]);
@@ -48,7 +48,7 @@ try {
 
 /**
  * Yields all counters in batches, in the order of `keys`. A counter that the route for batches does not take is alone in
- * its batch: that route has no lower bounds, and a lower limit for the body than the route for one counter.
+ * its batch. That applies to a counter with a lower bound, and to one whose totals exceed `MAX_BATCH.bytes`.
  *
  * @param {Record<string, Record<string, number>>} exported
  * @param {string[]} keys
@@ -127,7 +127,7 @@ async function postWithRetries(route, json) {
     }
     if (nowMs - progress.reportedWaitMs >= REPORT_MS) {
       progress.reportedWaitMs = nowMs;
-      // This line shows the progress too.
+      // The message about the 429 includes the progress, so it also counts as a report of progress.
       progress.reportedMs = nowMs;
       console.error(`waiting after ${progressText()}: status 429 (too many requests)`);
     }

@@ -28,6 +28,7 @@ interface Directory {
 
 /** Returns the damaged files, beginning with the oldest segment. */
 export function damagedFiles({ files, log }: Directory): Damage[] {
+  // The length undefined stands for an absent file, which is only harmless while the log has all its segments.
   const snapshotLengths = [...log.snapshots.map(bytesOf), ...(log.oldest === 1 ? [undefined] : [])];
   const needed = [
     ...log.olderSegments.map(({ name, bytes }) => ({ name, lengths: [bytes] })),

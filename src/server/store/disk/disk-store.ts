@@ -636,7 +636,8 @@ export class DiskStore implements Store {
       await this.#log.renew();
     } catch (error) {
       this.#fail(error);
-      // A stop reports the damage itself, because the advice to take a backup would come too late.
+      // A stop reports the damage itself, because the advice to take a backup would come too late. In a missing or
+      // replaced directory, every file seems damaged, and `#fail` has already reported the real cause.
       const mayAdvise = !this.#isClosing && this.#directoryError === undefined;
       const damage = mayAdvise ? this.#snapshotter.damage() : undefined;
       if (damage !== undefined) this.#snapshotter.warnOfDamage(damage, 'a repair of the log', error);

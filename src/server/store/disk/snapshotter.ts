@@ -78,7 +78,10 @@ export class Snapshotter {
   #unplaced: Snapshot | undefined;
   /** The number of consecutive failed snapshots, which determines the backoff. */
   #failures = 0;
-  /** The file or the damage that the latest warning was about, or undefined if a snapshot has succeeded since then. */
+  /**
+   * The file or the damage that the latest warning was about. It is undefined again once a snapshot has succeeded, or
+   * the damage has been found gone after a repair of the log.
+   */
   #warnedOf: string | undefined;
   #closing = false;
   #written = 0;
@@ -158,7 +161,10 @@ export class Snapshotter {
     );
   }
 
-  /** Describes the damaged files, or returns undefined if there are none. The result means nothing in a missing or replaced directory. */
+  /**
+   * Describes the damaged files, or returns undefined if there are none. In a missing or replaced directory, every file
+   * seems damaged, so the caller has to rule that out.
+   */
   damage(): string | undefined {
     const damaged = damagedFiles(this.#options);
     return damaged.length === 0 ? undefined : describeDamage(damaged);
