@@ -8,8 +8,8 @@ import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import type { CounterClient } from '../../../src/client/client.ts';
 
-/** The commits of the last release, 6.1.0, and of the last release that writes the earlier formats. */
-const COMMITS = { last: '9263e85c', '4.1.0': '74fc7230' };
+/** The commits of the last release, 6.2.0, and of the last release that writes the earlier formats. */
+const COMMITS = { last: '58221045', '4.1.0': '74fc7230' };
 const BUILT = 'dist/test/releases';
 
 export type Version = keyof typeof COMMITS | 'current';
