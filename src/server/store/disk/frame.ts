@@ -109,17 +109,27 @@ const HEAD = /^[0-9a-f]{8} [0-9a-f]{8} [0-9a-f]{8} $/;
 export const HEAD_BYTES = 27;
 const SECTOR_BYTES = 512;
 
+/** Tells an operator what to do about a damaged data directory. recovery.ts adds how to merge `counters.json`. */
+const ADVICE =
+  'Restore the data directory from a backup. If you have none, start the server with a new, empty directory. A member of a cluster keeps its --node-id, and gets the counts from its peers. Give a standalone server a new --node-id that no server has had, or its new counts can hide the old ones';
+
 /**
- * The error for damage to a file in the data directory that a crash cannot have caused. The server refuses to start,
- * and leaves the files as they are.
+ * The error for damage to the data directory that a crash cannot have caused. The server refuses to start, and leaves
+ * the files as they are.
  */
-export class CorruptFile extends Error {
-  /** `byte` is the offset at which the damage was detected, and `what` describes the damage for the message. */
-  constructor(file: string, byte: number, what: string) {
-    super(`${file} is corrupt at byte ${byte}: ${what}. Nothing has been changed. ${ADVICE}`);
+export class DamagedDirectory extends Error {
+  /** `what` describes the damage. `remedy` is a sentence that comes before the general advice. */
+  constructor(what: string, remedy?: string) {
+    super([what, 'Nothing has been changed', ...(remedy === undefined ? [] : [remedy]), ADVICE].join('. '));
   }
 }
 
-/** Tells an operator what to do about a corrupt data directory. */
-export const ADVICE =
-  'Restore the data directory from a backup. If you have none, start the server with a new, empty directory. A member of a cluster keeps its --node-id, and gets the counts from its peers. Give a standalone server a new --node-id that no server has had, or its new counts can hide the old ones. Then merge the totals from counters.json in the old directory into it (POST /counter/merge/KEY). That file lacks the latest increments and all visitors';
+export class CorruptFile extends DamagedDirectory {
+  readonly file: string;
+
+  /** `byte` is the offset at which the damage was detected, and `what` describes the damage for the message. */
+  constructor(file: string, byte: number, what: string) {
+    super(`${file} is corrupt at byte ${byte}: ${what}`);
+    this.file = file;
+  }
+}

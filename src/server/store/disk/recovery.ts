@@ -8,12 +8,14 @@ import type { Log as Warn } from '../../../common/runtime/log.ts';
 import type { IdempotencyRecords } from '../idempotency.ts';
 import type { IdempotencyLimits } from '../store.ts';
 import type { Counters } from '../counters.ts';
+import { decodeTotals } from '../decode-totals.ts';
 import { decideReplicaId } from '../new-replica-id.ts';
 import type { VisitorLimits, Visitors } from '../visitors.ts';
 import { carriedOverAs } from '../../../common/crdt/carried-over.ts';
 import { nodesOf } from '../../../common/crdt/counter-state.ts';
 import { type Identity, firstIdentity, noteOutgrown, replicaIdOf } from '../../../common/crdt/replica-id.ts';
 import type { Files } from '../../../common/runtime/files.ts';
+import { CorruptFile, DamagedDirectory } from './frame.ts';
 import { emptyLog, type Log } from './write-ahead-log.ts';
 import { originalOwnerOf } from './plain-totals.ts';
 import type { LogRecord, StoredIdentity } from './record.ts';
@@ -63,14 +65,14 @@ interface RecoveryOptions extends NodeIdOptions {
   readonly pause: () => Promise<void>;
 }
 
-/**
- * Recovers a data directory. Rejects with a CorruptFile, or with an Error if files are missing or belong to another
- * node.
- */
+/** Recovers a data directory. Rejects if files are corrupt or missing, or belong to another node. */
 export async function recover(files: Files, options: RecoveryOptions): Promise<Recovered> {
   const { nodeId, limits, newSuffix, warn, pause } = options;
   const names = await files.list();
-  const replayed = await replayLog(files, names, limits, pause);
+  const refuse = async (error: unknown): Promise<never> => {
+    throw await withAdviceToMerge(error, files);
+  };
+  const replayed = await replayLog(files, names, limits, pause).catch(refuse);
   const { counters, idempotencyRecords, visitors, latestMs } = replayed;
   const stored: StoredIdentity = replayed.identity ?? firstIdentity(nodeId ?? newNodeId(options));
   if (nodeId !== undefined && nodeId !== stored.nodeId) {
@@ -78,7 +80,7 @@ export async function recover(files: Files, options: RecoveryOptions): Promise<R
       `the data directory belongs to node '${stored.nodeId}', not '${nodeId}': start that node, or use another directory`,
     );
   }
-  const placed = await replaySnapshot(files, names, replayed, stored, pause);
+  const placed = await replaySnapshot(files, names, replayed, stored, pause).catch(refuse);
   const nowMs = latestMs < MAX_START_MS ? latestMs : 0;
   const missing: LogRecord[] = [];
   if (nowMs !== latestMs) {
@@ -163,4 +165,20 @@ function convertIdentity({ counted, ...identity }: StoredIdentity, counters: Cou
     }
   }
   return identity;
+}
+
+/** Adds to the error for a damaged directory how to save the counts in `counters.json`, if that file is usable. */
+async function withAdviceToMerge(error: unknown, files: Files): Promise<unknown> {
+  if (!(error instanceof DamagedDirectory)) return error;
+  if (error instanceof CorruptFile && error.file === SNAPSHOT_FILE) return error;
+  try {
+    // The checksums of the file are in the damaged log, so only its form can be checked.
+    decodeTotals(await files.read(SNAPSHOT_FILE));
+  } catch {
+    return error;
+  }
+  return new Error(
+    `${error.message}. Then run g-counter-server merge --from OLD-DIRECTORY/${SNAPSHOT_FILE} --url URL. That file lacks the latest increments and all visitors`,
+    { cause: error },
+  );
 }

@@ -13,7 +13,7 @@ import { IdempotencyRecords } from '../idempotency.ts';
 import type { IdempotencyLimits } from '../store.ts';
 import { latestVisitMs } from '../visit-entry.ts';
 import { type VisitorLimits, Visitors } from '../visitors.ts';
-import { ADVICE, CorruptFile, scanFrames } from './frame.ts';
+import { CorruptFile, DamagedDirectory, scanFrames } from './frame.ts';
 import {
   decodeRecord,
   FORMAT,
@@ -124,7 +124,7 @@ export interface Placed {
 /**
  * Merges `counters.json` into the counters that were replayed from the log. Resolves with the snapshot in the log that
  * the file matches, or with undefined if there is no such file. Rejects with a CorruptFile if the file matches none,
- * and with an Error if a required file is missing.
+ * and with a DamagedDirectory if a required file is missing.
  */
 export async function replaySnapshot(
   files: Files,
@@ -159,17 +159,17 @@ export async function replaySnapshot(
   throw corruption ?? missing(`the log that belongs to ${SNAPSHOT_FILE} (${segmentName(oldest)} or later)`);
 }
 
-const missing = (what: string): Error =>
-  new Error(`${what} is missing from the data directory. Nothing has been changed. ${ADVICE}`);
+const missing = (what: string): Error => new DamagedDirectory(`${what} is missing from the data directory`);
 
 /** Returns the error for two segments that have consecutive numbers, but were not written one after the other. */
 const unrelated = ({ head: before }: Segment, { head: after }: Segment): Error =>
-  new Error(
+  new DamagedDirectory(
     `${segmentName(before.number)} and ${segmentName(after.number)} do not belong together: one of them comes from ${
       before.directory === after.directory
         ? 'an older or newer copy of this directory'
         : 'another data directory'
-    }. Nothing has been changed. Put the original file back if you still have it. ${ADVICE}`,
+    }`,
+    'Put the original file back if you still have it',
   );
 
 class Replay implements Replayed {

@@ -97,6 +97,44 @@ async function expectRefusal(files: MemoryFiles): Promise<void> {
   expect(files.contents()).toEqual(contents);
 }
 
+describe('the advice for a damaged directory', () => {
+  const corruptLog = (files: MemoryFiles) => files.flip(NEWEST, 0);
+  const cutSnapshot = (files: MemoryFiles) => files.put(SNAPSHOT, files.bytes(SNAPSHOT).subarray(0, -4));
+  /** Changes a digit, so that the file is still valid JSON. */
+  const changeTotal = (files: MemoryFiles) =>
+    files.flip(SNAPSHOT, 8 * files.bytes(SNAPSHOT).toString('latin1').search(/\d\}/));
+  const deleting = (name: string) => (files: MemoryFiles) => files.delete(name);
+
+  async function adviceAfter(damages: readonly ((files: MemoryFiles) => void)[]): Promise<string> {
+    const files = await afterRemoval();
+    for (const damage of damages) damage(files);
+    const found = await look(files);
+    return found instanceof Error ? found.message : 'not refused';
+  }
+
+  test.each([
+    ['corrupt', corruptLog],
+    ['missing', deleting(NEWEST)],
+  ])('has the command that merges counters.json if only the log is %s', async (_, damage) => {
+    expect(await adviceAfter([damage])).toMatch(
+      /from a backup.*new --node-id.*g-counter-server merge --from OLD-DIRECTORY\/counters\.json --url URL/,
+    );
+  });
+
+  test.each([
+    ['missing', [deleting(SNAPSHOT)]],
+    ['cut off', [cutSnapshot]],
+    ['valid JSON with a wrong total', [changeTotal]],
+    ['missing beside a corrupt log', [deleting(SNAPSHOT), corruptLog]],
+    ['cut off beside a corrupt log', [cutSnapshot, corruptLog]],
+    ['cut off beside a missing log', [cutSnapshot, deleting(NEWEST)]],
+  ])('recommends a backup, but no merge, if counters.json is %s', async (_, damages) => {
+    const advice = await adviceAfter(damages);
+    expect(advice).toContain('from a backup');
+    expect(advice).not.toContain('merge');
+  });
+});
+
 describe('recovery with a missing file', () => {
   test('refuses a directory without its snapshot if the first log segment has been deleted', async () => {
     const files = await afterRemoval();
