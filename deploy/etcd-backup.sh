@@ -470,11 +470,28 @@ refuse_unmerged_export() {
     fail "$export_file exists, and may have counts that etcd lacks" "$(choices_for_export 'To go on')" "$1"
 }
 
+# Fails unless the image has the command `merge`. A running container proves nothing, because Compose replaces it with
+# one of the image. The command refuses empty input with status 1, whereas an image from before 7.0.0 refuses the command
+# line with status 2. `merge --help` succeeds in both.
+require_merge_command() {
+  probe_status=0
+  run_container --rm --network none --entrypoint node "$server_image" \
+    bin/g-counter-server merge --from - --url http://127.0.0.1:8080 < /dev/null > "$scratch/log" 2>&1 || probe_status=$?
+  case $probe_status in
+    1) ;;
+    2) fail "the image $server_image is too old to merge an export" \
+      'Build it from the clone that has this script, as docs/etcd.md#in-containers' \
+      'describes. To stay on the old version, use the script of that version.' ;;
+    *) fail "could not run the image $server_image" "$(cat "$scratch/log")" ;;
+  esac
+}
+
 # Only a syntax error shows that the file is incomplete. Any other error, such as a lack of memory, ends the script.
 is_complete_export() {
   verdict=$(run_node '
     try {
-      JSON.parse(require("node:fs").readFileSync(0));
+      // TextDecoder removes a byte order mark.
+      JSON.parse(new TextDecoder().decode(require("node:fs").readFileSync(0)));
       console.log("complete");
     } catch (error) {
       if (!(error instanceof SyntaxError)) {
@@ -511,10 +528,9 @@ export_counts() {
 
 # Copies the export $1 to the scratch folder, and fails unless it is complete.
 read_export() {
-  [ -r "$merge_script" ] || fail "$merge_script is missing: give --file the Compose file in your clone"
   open_input "$1"
   cat <&3 > "$scratch/export"
-  is_complete_export "$scratch/export" || fail "$1 is cut off or not a JSON export: use another file"
+  is_complete_export "$scratch/export" || fail "$1 is cut off or not a JSON export in UTF-8: use another file"
 }
 
 # Waits until the server $1 is healthy. Sets `server` to its container, and `counter_count` to the number of counters
@@ -543,12 +559,9 @@ merge_export() {
   say "Starting etcd and $first_server of the project $project."
   quietly compose up --detach "$first_server" || fail "could not start $first_server"
   wait_for_server "$first_server"
-  # The token is read inside the container, because other users can see the arguments of a process. tr removes what
-  # editors on Windows add to a file. The merge reports its progress and its errors on stderr.
-  docker exec --interactive "$server" sh -c '
-    TOKEN=$(LC_ALL=C tr -cd "!-~\n" < "$TOKEN_FILE" | grep -m 1 "^[^#]") \
-      exec node --input-type=module -e "$1" merge /dev/stdin http://127.0.0.1:8080' \
-    sh "$(cat "$merge_script")" < "$scratch/export" > /dev/null || fail "could not merge the export"
+  # The command finds the token through the container's variables, and reports its progress and its errors on stderr.
+  docker exec --interactive "$server" node bin/g-counter-server merge --from - --url http://127.0.0.1:8080 \
+    < "$scratch/export" > /dev/null || fail "could not merge the export"
 }
 
 start() {
@@ -709,7 +722,6 @@ case $command in
 esac
 [ "$without_quorum" = no ] || [ "$command" = save ] || fail "only save takes --without-quorum"
 [ -f "$compose_file" ] || fail "$compose_file does not exist: name the Compose file with --file"
-merge_script=$(dirname -- "$compose_file")/../docs/merge-export.mjs
 
 command -v docker > /dev/null || fail "docker is not on the PATH: add its folder, also in your crontab"
 docker version > /dev/null 2>&1 || fail "Docker does not answer: start it, or run this as a user who may use it"
@@ -737,6 +749,12 @@ if ! members=$(echo "$services" | grep -E '^etcd-[0-9]+$') ||
 fi
 
 [ "$is_project_named" = yes ] || [ "$command" = convert ] || refuse_second_stack
+
+# After `export`, the proxy stays stopped until a merge. The other commands work with any image, so that nothing keeps
+# an operator from restoring a snapshot in an emergency.
+case $command in
+  export | merge | convert) require_merge_command ;;
+esac
 
 case $command in
   save) save ;;

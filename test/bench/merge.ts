@@ -1,5 +1,5 @@
 /**
- * Compares docs/merge-export.mjs with an import of the same counters, each into empty servers:
+ * Compares the merge of an export with an import of the same counters, each into empty servers:
  * `npm run bench -- merge [COUNTERS...]`. The export has two totals for each counter, and the import's file one count.
  */
 import { writeFileSync } from 'node:fs';
@@ -34,7 +34,7 @@ type Command = (counters: readonly number[], file: string, url: string) => strin
 const merging: Command = (counters, file, url) => {
   const lines = counters.map((n) => `"${keyOf(n)}": {"node-1~k3f9qz": ${n}, "node-2~m2x8pa": 7}`);
   writeFileSync(file, `{\n${lines.join(',\n')}\n}\n`);
-  return ['docs/merge-export.mjs', file, url];
+  return ['bin/g-counter-server', 'merge', '--from', file, '--url', url];
 };
 
 const importing: Command = (counters, file, url) => {

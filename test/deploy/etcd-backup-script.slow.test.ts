@@ -1,7 +1,9 @@
 /** Runs deploy/etcd-backup.sh against a mock of Docker. manual.containers.test.ts runs it with real containers. */
-import { readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { shellWord } from '../../src/common/runtime/quoting.ts';
+import { hasLastRelease, lastReleaseSuffix, serverOf } from '../support/process/last-release.ts';
 import { DEFAULT_PROJECT, EXPORT, MockDocker, SNAPSHOT } from '../support/process/mock-docker.ts';
 
 const LATER = 'counters-later.json';
@@ -98,13 +100,13 @@ describe(`the name ${LATER}`, () => {
   test('stays after a failed merge, which does not start the proxy', async () => {
     const docker = stackWithExport();
     const { status } = await docker.run(`script merge ${LATER}`, {
-      MOMENT: 'merge /dev/stdin',
+      MOMENT: ' exec *merge --from',
       EVENT: 'exit 1',
     });
     expect([status, docker.files(), docker.isRunning('proxy')]).toEqual([1, ['backup.db', LATER], false]);
   });
 
-  test('stays after convert, so that going back can still merge the export', async () => {
+  test('stays after convert, so that the export can still be merged after the restore', async () => {
     const docker = stackWithExport();
     expect(await docker.run(`script convert ${LATER}`)).toMatchObject({ status: 0 });
     expect([docker.files().includes(LATER), docker.isRunning('proxy')]).toEqual([true, false]);
@@ -215,7 +217,7 @@ describe('if Docker cuts the output of a container short and exits with 0', () =
   test.each(['save', 'export'])('%s fails if the answer of its check is lost', async (command) => {
     const docker = stack();
     const { status } = await docker.run(`script ${command}`, {
-      MOMENT: '--entrypoint node',
+      MOMENT: '--entrypoint node g-counter -e',
       EVENT: 'exit 0',
     });
     expect([status, docker.files()]).toEqual([1, ['backup.db']]);
@@ -241,7 +243,7 @@ test.each(['start', 'merge ../export'])('"%s" prints the number of counters', as
 
 test.each(['merge', 'convert'])('%s shows the progress of its merge on stderr', async (command) => {
   const { status, stdout, stderr } = await stack().run(`script ${command} ../export`);
-  expect([status, stderr]).toEqual([0, expect.stringContaining('merged 1000 of 20000 counters\n')]);
+  expect([status, stderr]).toEqual([0, expect.stringContaining('merge: 1000 of 20000 counters\n')]);
   expect(stdout).not.toContain('merged 20000');
 });
 
@@ -253,13 +255,36 @@ test('save prints only the name of a file that has the whole snapshot', async ()
   expect(readFileSync(join(docker.folder, name)).equals(SNAPSHOT)).toBe(true);
 });
 
-test('export works without docs/merge-export.mjs', async () => {
+test('merge takes an export that an editor has saved with a byte order mark', async () => {
   const docker = stack();
-  rmSync(join(docker.clone, 'docs'), { recursive: true });
-  expect(await docker.run(`script export > /dev/null && cat ${LATER}`)).toMatchObject({
-    status: 0,
-    stdout: EXPORT,
+  writeFileSync(join(docker.folder, 'edited.json'), `\ufeff${EXPORT}`);
+  expect(await docker.run('script merge edited.json')).toMatchObject({ status: 0 });
+  expect(docker.changes()).toMatch(/merged .*777/);
+});
+
+describe.skipIf(!hasLastRelease)(`with an image that lacks the command merge${lastReleaseSuffix}`, () => {
+  const withOldImage = (commands: string): string =>
+    `IMAGE_SERVER=${shellWord(serverOf('4.1.0').launcher ?? '')}; ${commands}`;
+
+  test.each(['export', 'merge ../export', 'convert ../export'])(
+    '"%s" changes nothing, and says to build the image',
+    async (command) => {
+      expect(await refusalOf(stack(), withOldImage(`script ${command}`))).toMatch(/too old.*Build it/);
+    },
+  );
+
+  test('save, restore, start and prune work', async () => {
+    const commands = 'script save && script restore backup.db && script start && script prune';
+    expect(await stack().run(withOldImage(commands))).toMatchObject({ status: 0 });
   });
+});
+
+test("export shows Docker's error, and changes nothing, if the image cannot run", async () => {
+  const docker = stack();
+  const fault = { MOMENT: ' run *merge --from', EVENT: 'echo no space left >&2; exit 125' };
+  const { status, stderr } = await docker.run('script export', fault);
+  expect([status, docker.changes()]).toEqual([1, '']);
+  expect(stderr).toMatch(/could not run the image.*\nno space left\n$/);
 });
 
 test('the refusal of a compressed snapshot says to unpack it', async () => {

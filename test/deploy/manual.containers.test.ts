@@ -254,7 +254,7 @@ describe.skipIf(ON_ETCD.missing !== undefined)(
       expect((await operator.attempt(MERGE)).stderr).toMatch(/^.*is cut off.*\n$/);
       expect(await operator.list('container')).toEqual([]);
       operator.write('counters-later.json', whole);
-      await operator.attemptWith({ moment: 'merge /dev/stdin', event: 'exit 1' }, MERGE);
+      await operator.attemptWith({ moment: 'exec --interactive', event: 'exit 1' }, MERGE);
       expect(await operator.list('container')).not.toContain(await containerOf(operator, 'proxy'));
       expect(await operator.follow(MERGE)).toContain('Number of counters: 1\n');
       expect(await runJobs(started, 'a')).toBe(151);
@@ -616,43 +616,6 @@ describe.skipIf(DOCKER.missing !== undefined)(
       expect((await operator.attempt(GO_BACK)).status).not.toBe(0);
       await allHave(107);
       expect(await operator.list('container', '--all')).toEqual(old);
-    });
-
-    // The next two tests use one version throughout, so they show that the commands keep the counts.
-    test('going back under Docker through a backup keeps the later counts, and a second export is refused', async () => {
-      const { operator, urls, token, add, allHave, backUp } = await start(DOCKER);
-      const [save, restore = 'false', merge = 'false'] = commandsUnder(
-        'upgrading.md',
-        'Go back under Docker',
-      );
-      const variables = { backup: await backUp(), url: urls[0] ?? '', token: token() };
-      await add(50);
-      for (const commands of [save, DOCKER.apply, `${RESTORE_INTO}\n${restore}`])
-        await operator.follow(commands, variables);
-      await allHave(100);
-      expect((await operator.attempt(save, variables)).status).not.toBe(0);
-      await operator.follow(merge, variables);
-      await allHave(150);
-    });
-
-    test('going back under Compose through a backup keeps its visitors, and the later counts without an export', async () => {
-      const { operator, urls, token, add, allHave, backUp } = await start(COMPOSE);
-      const [build, empty, restore] = commandsUnder('upgrading.md', 'Go back in a cluster or under Compose');
-      const [cluster] = build.split('\n');
-      const variables = { url: urls[0] ?? '', token: token() };
-      const like = 'gcurl -fsS -X POST "$url/counter/incr/likes?once=ann"';
-      await operator.follow(like, variables);
-      const backup = await backUp(urls[0]);
-      await add(50);
-      await allHave(151);
-      await operator.follow(build, { backup });
-      for (const service of ['node-3', 'node-2']) {
-        await operator.follow(`${cluster}\n${empty}`, { service });
-        await allHave(151);
-      }
-      await operator.follow(`${cluster}\n${RESTORE_INTO}\n${restore}`, { backup });
-      await allHave(151);
-      expect(JSON.parse(await eventually(() => operator.follow(like, variables))).new_value).toBe(151);
     });
 
     // These tests only inspect the policy, because they must not restart the developer's Docker.

@@ -159,9 +159,14 @@ describe.skipIf(!hasProxy('nginx'))(`nginx${proxySuffix('nginx')}`, () => {
     expect((await server.read('likes')).value).toBe(increments);
   });
 
-  test('merge-export.mjs gives exact counts through nginx, with more requests than its burst allows', async () => {
+  test.each([
+    ['with more requests than its burst allows', ''],
+    ['also if it limits bodies to 16 KiB', 'client_max_body_size 16k;'],
+  ])('merge gives exact counts through nginx, %s', async (_when, limit) => {
     const server = await startServer({ env: { TOKEN } });
-    const { port } = await ProxyProcess.start('nginx', server, 'localhost');
+    const { port } = await ProxyProcess.start('nginx', server, 'localhost', (site) =>
+      site.replace('location / {', `$& ${limit}`),
+    );
     const file = join(temporaryDirectory(), 'export.json');
     // Each lower bound takes a request of its own, and ends a batch.
     const counters = Array.from({ length: 6000 }, (_, n) => [
@@ -170,9 +175,11 @@ describe.skipIf(!hasProxy('nginx'))(`nginx${proxySuffix('nginx')}`, () => {
     ]);
     writeFileSync(file, JSON.stringify(Object.fromEntries(counters)));
     const env = { ...minimalEnv(), TOKEN, NODE_EXTRA_CA_CERTS: tlsFixture('ca.pem') };
-    const exit = await run(process.execPath, ['docs/merge-export.mjs', file, `https://127.0.0.1:${port}`], {
-      env,
-    });
+    const exit = await run(
+      'bin/g-counter-server',
+      ['merge', '--from', file, '--url', `https://127.0.0.1:${port}`],
+      { env },
+    );
     expect(exit).toMatchObject({ status: 0, stdout: 'merged 6000 counters\n' });
     const args = ['export', '--url', `http://127.0.0.1:${server.port}`];
     const exported = await run('bin/g-counter-server', args, { env });

@@ -1,4 +1,4 @@
-/** Declares the flags that `import` and `export` share for connecting to a running server. */
+/** Declares the flags that `import`, `merge` and `export` share for connecting to a running server. */
 import { notOf, UsageError } from '../../common/cli/arguments.ts';
 import * as flag from '../../common/cli/flags.ts';
 import type { Flag } from '../../common/cli/flags.ts';

@@ -1,12 +1,11 @@
 /**
- * The HTTP client with which `import` and `export` list and merge the counters of a running server.
+ * The HTTP client with which `import`, `merge` and `export` list and merge the counters of a running server.
  *
  * Listing and merging are idempotent, so requests are retried while the server is busy or temporarily unreachable.
  */
 import { Agent } from 'node:http';
 import { Agent as TlsAgent } from 'node:https';
 import { urlToHttpOptions } from 'node:url';
-import { encodeParts } from '../../common/crdt/encode.ts';
 import type { GCounter } from '../../common/crdt/g-counter.ts';
 import { backoffMs } from '../../common/runtime/backoff.ts';
 import { type Clock, pause } from '../../common/runtime/clock.ts';
@@ -16,8 +15,8 @@ import { asError } from '../../common/runtime/error.ts';
 import { exchange, type HttpResponse } from '../../common/runtime/http-exchange.ts';
 import type { Random } from '../../common/runtime/random.ts';
 import type { NamedCounter } from '../store/store.ts';
-import { MAX_BODY_BYTES } from './body.ts';
-import { MAX_MERGES } from './counter-routes.ts';
+import { errors } from './errors.ts';
+import { batchBody, type CounterParts, MergeQueue } from './merge-queue.ts';
 
 interface RemoteOptions {
   /** The server's base URL. It can include a path if the server is behind a proxy that adds a path prefix. */
@@ -34,12 +33,11 @@ const BACKOFF = { firstMs: 100, longestMs: 2000 };
 /** How long to keep retrying a request: `busy` if the server answers 429, and `failing` for other temporary errors. */
 const RETRY_TIMEOUT_MS = { failing: 60_000, busy: 600_000 };
 
-/**
- * The size of merge batches adapts to the server's speed. It starts at `FIRST_BATCH` counters, doubles after a request
- * that took less than `QUICK_MS`, and halves after a slower one.
- */
-const QUICK_MS = 1000;
-const FIRST_BATCH = 50;
+/** The statuses with which the server or a proxy refuses a request because of its size or its content. */
+const REFUSALS = new Set([400, 403, 409, 413]);
+
+/** A request has got one of the `REFUSALS`, so a smaller request may succeed. */
+class Refused extends Error {}
 
 const CounterPage = object({
   counters: listOf(
@@ -52,7 +50,8 @@ const CounterPage = object({
   ),
   cursor: as('next_cursor', nullable(text)),
 });
-const Merged = object({ counters: listOf(object({ value: integer })) });
+const MergedOne = object({ value: integer });
+const Merged = object({ counters: listOf(MergedOne) });
 const Health = object({ status: text });
 const Coded = object({ error: object({ code: text }) });
 const Refusal = object({ error: object({ message: text }) });
@@ -114,38 +113,33 @@ export class RemoteServer {
     }
   }
 
+  /** Rejects unless the URL leads to a server that lets the token merge. This writes nothing. */
+  async checkMerging(): Promise<void> {
+    await this.#ask('/counters/merge', batchBody([]), Merged);
+  }
+
   /**
-   * Merges the totals into the server in batches, and yields the number of counters in each finished batch. If `totals`
-   * is empty, it sends one empty batch, which checks that the token permits merging.
+   * Merges the counters into the server in their order, and yields the number of counters in each accepted request.
+   *
+   * A refused batch is sent again in smaller ones. That either passes a proxy's limit on bodies, or ends at a single
+   * counter, which the error then names, because the response to a batch does not.
    */
-  async *merge(
-    totals: Iterable<readonly [key: string, nodes: GCounter]>,
-  ): AsyncGenerator<number, void, void> {
-    const { clock } = this.#options;
-    const bodyOf = (counters: readonly string[]): string => `{"counters":[${counters.join(',')}]}`;
-    let batch: string[] = [];
-    let bytes = 0;
-    let most = FIRST_BATCH;
-    const send = async (): Promise<number> => {
-      const startMs = clock.nowMs();
-      const { counters } = await this.#ask('/counters/merge', bodyOf(batch), Merged);
-      most =
-        clock.nowMs() - startMs < QUICK_MS
-          ? Math.min(2 * most, MAX_MERGES)
-          : Math.max(most >> 1, FIRST_BATCH);
-      batch = [];
-      bytes = 0;
-      return counters.length;
-    };
-    const room = MAX_BODY_BYTES - bodyOf([]).length;
-    for (const [key, nodes] of totals) {
-      const counter = `{"key":${JSON.stringify(key)},"nodes":${encodeParts(nodes)}}`;
-      const length = Buffer.byteLength(counter) + 1;
-      if (batch.length === most || bytes + length > room) yield await send();
-      batch.push(counter);
-      bytes += length;
+  async *merge(counters: Iterable<CounterParts>): AsyncGenerator<number, void, void> {
+    const queue = new MergeQueue(counters);
+    for (let request = queue.next(); request !== undefined; request = queue.next()) {
+      const { path, body, keys, isBatch } = request;
+      try {
+        await this.#ask<unknown>(path, body, isBatch ? Merged : MergedOne);
+      } catch (error) {
+        if (!(error instanceof Refused)) throw error;
+        if (keys.length === 1)
+          throw new Error(`the counter ${JSON.stringify(keys[0])}: ${error.message}`, { cause: error });
+        queue.refused(request);
+        continue;
+      }
+      queue.accepted(request);
+      yield keys.length;
     }
-    yield await send();
   }
 
   /**
@@ -173,6 +167,7 @@ export class RemoteServer {
         const answer = status === 200 ? decoded(response, decode) : undefined;
         if (answer !== undefined) return answer;
         this.waitsFor = `${url.host} ${explained(response, this.#options.token !== undefined)}`;
+        if (REFUSALS.has(status)) throw new Refused(this.waitsFor);
         const isRemoved = decoded(response, Coded)?.error.code === 'removed';
         if (isRemoved || ![408, 429, 502, 503, 504].includes(status)) throw new Error(this.waitsFor);
         if (status === 429) timeoutMs = RETRY_TIMEOUT_MS.busy;
@@ -217,7 +212,11 @@ function explained(response: HttpResponse, hasToken: boolean): string {
     return 'answers 401 because it requires a token: pass its main token with --token-file';
   const message = decoded(response, Refusal)?.error.message;
   const answer = `answers ${status}${message === undefined ? '' : ` (${message})`}`;
-  if (status === 401 || status === 403) return `${answer}: pass the server's main token with --token-file`;
+  const code = decoded(response, Coded)?.error.code ?? '';
+  if (status === 401 || code === 'forbidden')
+    return `${answer}: pass the server's main token with --token-file`;
+  if ((status === 403 || status === 413) && !Object.hasOwn(errors, code))
+    return `${answer}, which comes from a proxy or a firewall: use an address that leads directly to the server`;
   if (status === 404) return `${answer}: check --url`;
   if (status === 200) return 'is not a g-counter-server: check --url';
   return headers.location === undefined ? answer : `redirects to ${headers.location}: correct --url`;

@@ -3,6 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pass } from 'node:timers/promises';
 import { afterEach, describe, expect, test } from 'vitest';
+import { commandsUnder } from '../../support/docs/operator.ts';
+import { Terminal } from '../../support/docs/terminal.ts';
 import { EtcdCluster, etcdSuffix, hasEtcd } from '../../support/etcd/etcd-cluster.ts';
 import { maintain } from '../../support/etcd/etcd-under-test.ts';
 import { eventually, until } from '../../support/eventually.ts';
@@ -190,8 +192,9 @@ describe.skipIf(!hasEtcd)(`restoring etcd from a snapshot${etcdSuffix}`, () => {
 
   test('loses no increment if an export that is newer than the snapshot is merged before clients count again', async () => {
     const etcd = await EtcdCluster.start(1);
-    const [snapshot = '', exported = ''] = ['snapshot', 'counters.json'].map((name) =>
-      join(temporaryDirectory(), name),
+    const terminal = new Terminal();
+    const [snapshot = '', exported = ''] = ['snapshot', 'counters-later.json'].map((name) =>
+      join(terminal.directory, name),
     );
     let server = await start(...storeOn(etcd));
     await server.increment('likes', 10);
@@ -201,8 +204,9 @@ describe.skipIf(!hasEtcd)(`restoring etcd from a snapshot${etcdSuffix}`, () => {
     writeFileSync(exported, (await run('bin/g-counter-server', ['export', ...storeOn(etcd)])).stdout);
     await etcd.members[0]?.restore(snapshot);
     server = await server.restart();
-    const merge = () =>
-      run(process.execPath, ['docs/merge-export.mjs', exported, `http://127.0.0.1:${server.port}`]);
+    const command = commandsUnder('etcd.md', 'Back up and restore').at(-1) ?? 'false';
+    const merge = async () =>
+      expect(await terminal.paste(server, command, { token: '' })).toMatchObject({ status: 0 });
     await merge();
     expect(await server.increment('likes', 30)).toBe(130);
     await merge();

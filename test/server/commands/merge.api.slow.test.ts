@@ -1,21 +1,21 @@
-/** Tests that the batches of docs/merge-export.mjs have the effect of one merge for each counter. */
+/** Tests that the batches of `merge` have the effect of one merge for each counter. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { parseJson } from '../../src/common/runtime/json.ts';
-import { Proxy } from '../support/http/proxy.ts';
-import { objectFrom } from '../support/json.ts';
-import { Program, run, temporaryDirectory } from '../support/process/program.ts';
-import { jsonOf, type ServerProcess, startServer } from '../support/process/server-process.ts';
-import { addressOf } from '../support/process/servers.ts';
-import { range } from '../support/store/long-log.ts';
+import { parseJson } from '../../../src/common/runtime/json.ts';
+import { Proxy } from '../../support/http/proxy.ts';
+import { objectFrom } from '../../support/json.ts';
+import { Program, run, temporaryDirectory } from '../../support/process/program.ts';
+import { jsonOf, type ServerProcess, startServer } from '../../support/process/server-process.ts';
+import { addressOf } from '../../support/process/servers.ts';
+import { range } from '../../support/store/long-log.ts';
 
 type Entry = [key: string, totals: Record<string, number>];
 
 function startMerge(counters: readonly Entry[], address: string): Program {
   const file = join(temporaryDirectory(), 'export.json');
   writeFileSync(file, JSON.stringify(Object.fromEntries(counters)));
-  return new Program(process.execPath, ['docs/merge-export.mjs', file, `http://${address}`]);
+  return new Program('bin/g-counter-server', ['merge', '--from', file, '--url', `http://${address}`]);
 }
 
 async function exportOf(server: ServerProcess, format: 'csv' | 'json'): Promise<string> {
@@ -41,7 +41,7 @@ const everyKind = (own: string): Entry[] => [
   ...['..', 'a b', '"q"', 'a%2Fb', 'a?b#c', '__proto__'].map((key): Entry => [key, { other: 3 }]),
 ];
 
-test('merge-export.mjs gives the same values as single merges, also if it is repeated after an increment', async () => {
+test('merge gives the same values as single merges, also if it is repeated after an increment', async () => {
   async function valuesAfter(merge: (server: ServerProcess, counters: Entry[]) => Promise<void>) {
     const server = await startServer({ args: ['--max-nodes', '400'] });
     for (const n of range(0, 20)) await server.increment(`own/${n * 7}`, 4);
@@ -52,15 +52,15 @@ test('merge-export.mjs gives the same values as single merges, also if it is rep
     }
     return exportOf(server, 'csv');
   }
-  const ofScript = await valuesAfter(async (server, counters) => {
+  const ofCommand = await valuesAfter(async (server, counters) => {
     expect(await startMerge(counters, addressOf(server)).exit).toMatchObject({ status: 0 });
   });
   const ofSingleMerges = await valuesAfter(async (server, counters) => {
     for (const [key, { '': floor, ...nodes }] of counters)
       jsonOf(await server.post(`/counter/merge/${encodeURIComponent(key)}`, { nodes, floor }));
   });
-  expect(ofScript).toBe(ofSingleMerges);
-  expect(ofScript).toMatch(/^bound\/0,50$[^]*^too-wide-for-a-batch,300$/m);
+  expect(ofCommand).toBe(ofSingleMerges);
+  expect(ofCommand).toMatch(/^bound\/0,50$[^]*^too-wide-for-a-batch,300$/m);
 });
 
 test.each<[string, Entry[], number]>([
@@ -69,7 +69,7 @@ test.each<[string, Entry[], number]>([
   ['500 keys of 240 bytes', range(0, 500).map((n) => [`${'é'.repeat(118)}/${n}`, { old: 1 }]), 3],
   ['a lower bound between other counters', [...plain(5), ['b', { '': 5 }], ['c', {}], ['d', {}]], 3],
 ])(
-  'merge-export.mjs sends %s in as few requests as the limits and the order allow',
+  'merge sends %s in as few requests as the limits and the order allow, after one that checks the token',
   async (_, counters, count) => {
     let requests = 0;
     const proxy = await Proxy.open((await startServer()).port, () => {
@@ -77,43 +77,55 @@ test.each<[string, Entry[], number]>([
       return 'whole';
     });
     const { status, stdout } = await startMerge(counters, proxy.address).exit;
-    expect([status, stdout, requests]).toEqual([0, `merged ${counters.length} counters\n`, count]);
+    expect([status, stdout, requests]).toEqual([0, `merged ${counters.length} counters\n`, 1 + count]);
   },
 );
 
-test.each<[string, Entry[1]]>([
-  ['invalid_nodes', { old: -1 }],
-  ['too_many_nodes', { a: 1, b: 1, c: 1 }],
-  ['overflow', { a: Number.MAX_SAFE_INTEGER, b: 1 }],
+test.each<[string, Entry[1], string]>([
+  ['too many totals', { a: 1, b: 1, c: 1 }, '--max-nodes'],
+  ['too many totals and a lower bound', { '': 9, a: 1, b: 1, c: 1 }, '--max-nodes'],
+  ['too large a value', { a: Number.MAX_SAFE_INTEGER, b: 1 }, '53'],
 ])(
-  'merge-export.mjs names the counter in a batch that gets %s, and has merged those before it',
-  async (code, totals) => {
+  'merge names a counter that the server refuses for %s, and has merged those before it',
+  async (_, totals, reason) => {
     const server = await startServer({ args: ['--max-nodes', '2'] });
     const counters: Entry[] = [...plain(5), ['refused', totals], ['later', { old: 1 }]];
     expect(await startMerge(counters, addressOf(server)).exit).toEqual({
       status: 1,
       stdout: '',
-      stderr: expect.stringMatching(`^refused: .*${code}.*safe to run this script again\n$`),
+      stderr: expect.stringMatching(
+        `^[^\n]*the counter "refused": .*answers 409 .*${reason}.*after 5 of 7 counters; it is safe to repeat.*\n$`,
+      ),
     });
     expect((await server.read('page/4')).value).toBe(5);
   },
 );
 
-test.each(['script', 'server'])(
-  'merge-export.mjs is exact if it is repeated after the %s was killed halfway',
+test('merge says how many counters it has written when the server reaches --max-counters', async () => {
+  const server = await startServer({ args: ['--max-counters', '700'] });
+  expect(await startMerge(plain(3000), addressOf(server)).exit).toMatchObject({
+    status: 1,
+    stderr: expect.stringMatching(/the counter "page\/700": .*--max-counters.*after 700 of 3000 counters/),
+  });
+});
+
+test.each(['command', 'server'])(
+  'merge is exact if it is repeated after the %s was killed halfway',
   async (victim) => {
     const counters = plain(6000);
     const first = await startServer();
     let requests = 0;
     let killed: Promise<unknown> | undefined;
     const proxy = await Proxy.open(first.port, () => {
-      if (++requests === 3) killed = (victim === 'script' ? script : first).kill('SIGKILL');
-      return 'whole';
+      if (++requests < 4) return 'whole';
+      killed ??= (victim === 'command' ? command : first).kill('SIGKILL');
+      // Without an answer that is final, the command would wait a minute for the server to return.
+      return requests === 4 ? 'whole' : [500, ''];
     });
-    const script = startMerge(counters, proxy.address);
-    expect((await script.exit).status).not.toBe(0);
+    const command = startMerge(counters, proxy.address);
+    expect((await command.exit).status).not.toBe(0);
     await killed;
-    const server = victim === 'script' ? first : await first.restart();
+    const server = victim === 'command' ? first : await first.restart();
     expect([(await server.read('page/0')).value, (await server.read('page/5999')).value]).toEqual([1, 0]);
 
     expect(await startMerge(counters, addressOf(server)).exit).toMatchObject({ status: 0 });

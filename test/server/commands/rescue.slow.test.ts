@@ -152,9 +152,9 @@ async function combine(cwd: string, dataDir: string, method: string) {
 }
 
 test.each([
-  ['is unrelated', 'import --from', 'merge-export.mjs'],
-  ['is an earlier copy', 'merge-export.mjs', 'import --from'],
-  ['is the original of the copy that the server ran on', 'merge-export.mjs', 'import --from'],
+  ['is unrelated', 'import --from', 'merge --from'],
+  ['is an earlier copy', 'merge --from', 'import --from'],
+  ['is the original of the copy that the server ran on', 'merge --from', 'import --from'],
 ])(
   'if the other directory %s, the guide gives the exact total, even after a wrong choice, and changes no original',
   async (relation, right, wrong) => {
@@ -176,14 +176,3 @@ test.each([
     expect(contentsOf(own)).toEqual(before);
   },
 );
-
-test('every command in the manual runs merge-export.mjs from the installed package, or from the clone if it runs in a container', () => {
-  const pages = readdirSync('docs').filter((name) => name.endsWith('.md'));
-  const commands = pages.flatMap((name) => textOf(`docs/${name}`).match(/node .*merge-export\.mjs/g) ?? []);
-  expect(new Set(commands)).toEqual(
-    new Set([
-      'node "$(npm root -g)/g-counter/docs/merge-export.mjs',
-      'node --input-type=module -e "$(cat docs/merge-export.mjs',
-    ]),
-  );
-});

@@ -73,14 +73,14 @@ test('a program that uses nodeFetch keeps running after such an alert', async ()
   });
 });
 
-test('the merge script prints one line despite such an alert', async () => {
+test('merge prints one line despite such an alert', async () => {
   const { address } = await alertingServer(200);
   const file = join(temporaryDirectory(), 'counters.json');
   writeFileSync(file, '{"a":{"n":1},"b":{"n":2}}');
   const { stdout, stderr } = await run(
-    process.execPath,
-    ['docs/merge-export.mjs', file, `https://${address}`],
+    'bin/g-counter-server',
+    ['merge', '--from', file, '--url', `https://${address}`],
     { env },
   );
-  expect(stdout + stderr).toMatch(/^merged 2 counters\n$|safe to run this script again\n$/);
+  expect(stdout + stderr).toMatch(/^g-counter-server: .*check --url.*safe to repeat the merge.*\n$/);
 });

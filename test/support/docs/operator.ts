@@ -25,17 +25,11 @@ export function commandsUnder(page: string, heading: string): [string, ...string
 /** The shell functions that the manual's commands use, and the check that ends every procedure. */
 export const [UNALIAS, FUNCTIONS, CHECK = 'false'] = commandsUnder('operations.md', 'Check a server');
 
-/** Returns an environment in which the manual's commands find this checkout as the globally installed package. */
-export function installedEnv(): NodeJS.ProcessEnv {
-  const prefix = temporaryDirectory();
-  cpSync('docs/merge-export.mjs', join(prefix, 'lib/node_modules/g-counter/docs/merge-export.mjs'));
-  return {
-    PATH: [resolve('bin'), process.env['PATH']].join(delimiter),
-    TMPDIR: prefix,
-    npm_config_prefix: prefix,
-    npm_config_update_notifier: 'false',
-  };
-}
+/** Returns an environment in which the manual's commands find this checkout's programs, and have their own TMPDIR. */
+export const installedEnv = (): NodeJS.ProcessEnv => ({
+  PATH: [resolve('bin'), process.env['PATH']].join(delimiter),
+  TMPDIR: temporaryDirectory(),
+});
 
 /** Matches `counter` and `g-counter` at the start of a name in Docker, but not in the names of files or programs. */
 const DOCKER_NAME = /(?<![\w/.-])(?:g-)?counter(?![\w/.]|-server)/g;
@@ -54,7 +48,7 @@ export class Operator {
     const built = readdirSync('dist').filter((name) => /\.(?:cjs|map|sha256)$/.test(name));
     const paths = [
       ['.dockerignore', 'LICENSE', 'package.json', 'package-lock.json', 'tsconfig.json', 'bin', 'src'],
-      ['deploy/Dockerfile', 'deploy/haproxy.cfg', 'docs/merge-export.mjs'],
+      ['deploy/Dockerfile', 'deploy/haproxy.cfg'],
       built.map((name) => `dist/${name}`),
     ];
     for (const path of paths.flat()) cpSync(path, join(this.directory, path), { recursive: true });

@@ -75,8 +75,8 @@ case $command in
       *'etcdctl get'*) echo '"Revision" : 7' ;;
       *'g-counter-server health'*) echo '{"status":"ok","node_id":"node-1","counters":20000,"once_days":30}' ;;
       *'export --store'*) output export ;;
-      *'merge /dev/stdin'*)
-        echo 'merged 1000 of 20000 counters' >&2
+      *'g-counter-server merge --from -'*)
+        echo 'merge: 1000 of 20000 counters' >&2
         echo "merged $(cat)" >> changes
         echo 'merged 20000 counters'
         ;;
@@ -88,7 +88,11 @@ case $command in
     shift 3
     case $program in
       cat) output snapshot ;;
-      node) exec node "$@" ;;
+      node)
+        [ "$1" = bin/g-counter-server ] || exec node "$@"
+        shift
+        exec node "$IMAGE_SERVER" "$@"
+        ;;
       sh)
         for argument in "$@"; do
           shift

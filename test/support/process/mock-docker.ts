@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { appendFileSync, cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { delimiter, join, resolve } from 'node:path';
 import { type Exit, run, temporaryDirectory } from './program.ts';
 
 export const DEFAULT_PROJECT = 'g-counter-etcd';
@@ -38,7 +38,7 @@ export class MockDocker {
     this.#shell = shell;
     for (const path of ['backups', 'containers', ...MEMBERS.map((member) => `volumes/${member}`)])
       mkdirSync(join(this.#root, path), { recursive: true });
-    for (const path of ['deploy/etcd-backup.sh', 'deploy/compose.etcd.yaml', 'docs/merge-export.mjs'])
+    for (const path of ['deploy/etcd-backup.sh', 'deploy/compose.etcd.yaml'])
       cpSync(path, join(this.clone, path));
     cpSync('test/support/process/mock-docker.sh', join(this.#root, 'bin/docker'));
     const files = { snapshot: SNAPSHOT, export: EXPORT, changes: '', 'volume-list': '' };
@@ -82,7 +82,9 @@ export class MockDocker {
   /** Runs shell commands in which `script` is the script. They have their own process group, as in a terminal. */
   run(commands: string, faults: Faults = {}): Promise<Exit> {
     const PATH = [join(this.#root, 'bin'), process.env['PATH']].join(delimiter);
-    const env = { PATH, MOCK: this.#root, TMPDIR: this.#root, TZ: 'UTC', ...faults };
+    // The mock runs this program as the server in the image.
+    const IMAGE_SERVER = resolve('bin/g-counter-server');
+    const env = { PATH, IMAGE_SERVER, MOCK: this.#root, TMPDIR: this.#root, TZ: 'UTC', ...faults };
     const script = `script() { ${this.#shell} "$MOCK/clone/deploy/etcd-backup.sh" "$@"; }`;
     return run('sh', ['-c', `${script}\n${commands}`], { cwd: this.folder, env, isGroup: true });
   }

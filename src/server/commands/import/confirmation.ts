@@ -11,7 +11,7 @@ import { openSync } from 'node:fs';
 import { stdin, stdout } from 'node:process';
 import { createInterface } from 'node:readline';
 import { ReadStream } from 'node:tty';
-import { STDIN } from './counts/text.ts';
+import { STDIN } from '../input.ts';
 
 interface ConfirmationOptions {
   readonly yes: boolean;

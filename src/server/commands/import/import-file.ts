@@ -8,21 +8,23 @@ import { stderr, stdout } from 'node:process';
 import { choiceFrom, notOf, UsageError } from '../../../common/cli/arguments.ts';
 import * as flag from '../../../common/cli/flags.ts';
 import type { ValuesOf } from '../../../common/cli/settings.ts';
-import type { GCounter } from '../../../common/crdt/g-counter.ts';
 import { asError } from '../../../common/runtime/error.ts';
 import { encodingOf } from '../../../common/runtime/file-text.ts';
 import { wrap } from '../../../common/runtime/fold.ts';
 import { printable } from '../../../common/runtime/quoting.ts';
 import { showProgress } from '../../../common/runtime/status-line.ts';
 import { systemClock } from '../../../common/runtime/system.ts';
+import type { CounterParts } from '../../http/merge-queue.ts';
 import type { RemoteServer } from '../../http/remote-server.ts';
 import { confirm } from './confirmation.ts';
 import { type Counts, countsOf } from './counts/counts.ts';
 import { MARKS } from './counts/numbers.ts';
 import type { Sum } from './counts/sums.ts';
 import { BadFile, shown, some } from './counts/table.ts';
-import { readBytes, STDIN, textOf } from './counts/text.ts';
+import { readBytes, textOf } from './counts/text.ts';
 import { type Change, type Plan, planImport } from './import-plan.ts';
+import { nameOfInput } from '../input.ts';
+import { sendCounters } from '../send-counters.ts';
 import { prefixFlag, withoutVariable } from '../url-command.ts';
 
 const text = <Value>(usage: string, help: string, read: (given: string, name: string) => Value) =>
@@ -85,7 +87,7 @@ export async function importFile(path: string, server: RemoteServer, options: Fi
   if (options.countRows && options.countColumn !== undefined) {
     throw new UsageError('--count-rows and --count-column cannot be used together');
   }
-  const name = path === STDIN ? 'standard input' : path;
+  const name = nameOfInput(path);
   const refuse = (error: unknown): never => {
     let place = '';
     if (error instanceof BadFile) {
@@ -126,8 +128,8 @@ async function planned(counts: Counts, server: RemoteServer, options: FileOption
     () => `import: ${server.waitsFor || 'comparing with the server'}`,
   );
   try {
-    // An empty merge checks the token, so that even a dry run reports a token that may not write.
-    await server.merge([]).next();
+    // Even a dry run reports a token that may not write.
+    await server.checkMerging();
     return await planImport(counts, (prefix) => server.list(prefix), options);
   } finally {
     progress.end();
@@ -135,24 +137,10 @@ async function planned(counts: Counts, server: RemoteServer, options: FileOption
 }
 
 async function write({ changes, totalName }: Plan, server: RemoteServer): Promise<void> {
-  function* totals(): Generator<[string, GCounter], void, void> {
+  function* totals(): Generator<CounterParts, void, void> {
     for (const { key, total } of changes) yield [key, new Map([[totalName, total]])];
   }
-  let done = 0;
-  const state = (): string => `${done} of ${changes.length} counters`;
-  const progress = showProgress(
-    stderr,
-    systemClock,
-    () => `import: ${state()}${server.waitsFor && `; waiting: ${server.waitsFor}`}`,
-  );
-  try {
-    for await (const merged of server.merge(totals())) done += merged;
-  } catch (error) {
-    const remedy = 'it is safe to repeat the import, which counts nothing twice';
-    throw new Error(`${asError(error).message}, after ${state()}; ${remedy}`, { cause: error });
-  } finally {
-    progress.end();
-  }
+  await sendCounters('import', server, totals(), changes.length);
 }
 
 /** The number of changed counters that the preview shows. */

@@ -39,6 +39,12 @@ async function valuesOf(server: ServerProcess): Promise<Record<string, number>> 
   );
 }
 
+/** Unlike `valuesOf`, this has no limit of 1,000 counters, but it only takes keys that CSV does not quote. */
+async function exportedValuesOf(server: ServerProcess): Promise<Record<string, number>> {
+  const [, ...rows] = (await exporting(server, '--format', 'csv')).stdout.trim().split('\n');
+  return Object.fromEntries(rows.map((row) => row.split(',')).map(([key, value]) => [key, Number(value)]));
+}
+
 const many = (count: number): Record<string, number> =>
   Object.fromEntries(Array.from({ length: count }, (_, n) => [`/${n}`, n + 1]));
 
@@ -339,6 +345,7 @@ test('import retries after 429, 503 and lost responses, fails at a 500, and comp
     'whole',
     [429, '<h1>slow</h1>'],
     'whole',
+    'whole',
     'no answer',
     'twice',
     [503, ''],
@@ -346,13 +353,22 @@ test('import retries after 429, 503 and lost responses, fails at a 500, and comp
     [500, ''],
   ];
   const proxy = await Proxy.open(server.port, () => fates.shift() ?? 'whole');
-  const file = JSON.stringify(many(900));
+  const file = JSON.stringify(many(2900));
   expect(await importing(proxy, file)).toMatchObject({
     status: 1,
-    stderr: expect.stringMatching(/answers 500, after \d+ of 900 counters; it is safe to repeat/),
+    stderr: expect.stringMatching(/answers 500, after 2000 of 2900 counters; it is safe to repeat/),
   });
   expect((await importing(proxy, file)).stdout).toContain('imported before');
-  expect(await valuesOf(server)).toEqual(many(900));
+  expect(await exportedValuesOf(server)).toEqual(many(2900));
+});
+
+test('import passes a firewall that answers 403 to bodies over 8 KiB', async () => {
+  const server = await startServer();
+  const proxy = await Proxy.open(server.port, ({ body }) =>
+    body.length > 8192 ? [403, 'blocked'] : 'whole',
+  );
+  expect(await importing(proxy, JSON.stringify(many(3000)))).toMatchObject({ status: 0 });
+  expect(await exportedValuesOf(server)).toEqual(many(3000));
 });
 
 test('import splits many long keys into requests that fit, and a CSV export prints either all pages or nothing', async () => {

@@ -82,7 +82,7 @@ async function mergedCopy(imported: string, refused: string): Promise<string> {
   const [merged, other] = [await serveCopy(imported), await serveCopy(refused)];
   const file = join(temporaryDirectory(), 'export.json');
   writeFileSync(file, (await run(SERVER, ['export', '--url', `http://${addressOf(other)}`])).stdout);
-  const merge = await run(process.execPath, ['docs/merge-export.mjs', file, `http://${addressOf(merged)}`]);
+  const merge = await run(SERVER, ['merge', '--from', file, '--url', `http://${addressOf(merged)}`]);
   expect(merge.status).toBe(0);
   await Promise.all([merged.kill('SIGTERM'), other.kill('SIGTERM')]);
   return merged.dataDir;

@@ -126,9 +126,9 @@ test.each(['export.json', 'export.csv'])(
   },
 );
 
-test('merge-export.mjs restores every total in the JSON export of 0.2.0 under its name', async () => {
+test('merge restores every total in the JSON export of 0.2.0 under its name', async () => {
   const server = await serve(['--data-dir', temporaryDirectory()]);
-  const args = ['docs/merge-export.mjs', join(FIXTURES, 'disk-0.2.0-stopped/export.json'), urlOf(server)];
-  expect(await run(process.execPath, args, WITH_TOKEN)).toMatchObject({ status: 0 });
+  const args = ['merge', '--from', join(FIXTURES, 'disk-0.2.0-stopped/export.json'), '--url', urlOf(server)];
+  expect(await run(SERVER, args, WITH_TOKEN)).toMatchObject({ status: 0 });
   expect(await countersOf(server)).toEqual(expectedCounters('disk-0.2.0-stopped'));
 });

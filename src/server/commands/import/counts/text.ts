@@ -1,11 +1,9 @@
 /** Reads the file to import, and decodes it as text. Refuses binary files and text in an unexpected encoding. */
-import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { stdin } from 'node:process';
-import type { Readable } from 'node:stream';
 import { DecodeError } from '../../../../common/runtime/decode.ts';
 import { asError } from '../../../../common/runtime/error.ts';
 import { encodingOf, fileText } from '../../../../common/runtime/file-text.ts';
+import { readInput, STDIN } from '../../input.ts';
 import { BadFile, lineAt } from './table.ts';
 
 /**
@@ -14,9 +12,6 @@ import { BadFile, lineAt } from './table.ts';
  */
 export const MAX_FILE_MIB = 64;
 const MAX_FILE_BYTES = MAX_FILE_MIB * 2 ** 20;
-
-/** The value of `--from` that means standard input. */
-export const STDIN = '-';
 
 /**
  * Reads a whole file or pipe, or standard input. Rejects with a BadFile if it is unreadable or larger than
@@ -28,20 +23,9 @@ export async function readBytes(path: string): Promise<Buffer> {
   };
   const found = path === STDIN ? undefined : await stat(path).catch(refuse);
   if (found?.isDirectory()) throw new BadFile('it is a directory: name a CSV or JSON file');
-  const bytes = await upToLimit(path === STDIN ? stdin : createReadStream(path)).catch(refuse);
+  const bytes = await readInput(path, MAX_FILE_BYTES).catch(refuse);
   if (bytes !== undefined) return bytes;
   throw new BadFile(`the file is larger than ${MAX_FILE_MIB} MiB: split it, and import each part`);
-}
-
-async function upToLimit(stream: Readable): Promise<Buffer | undefined> {
-  const chunks: Buffer[] = [];
-  let length = 0;
-  for await (const chunk of stream as AsyncIterable<Buffer>) {
-    length += chunk.length;
-    if (length > MAX_FILE_BYTES) return undefined;
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
 }
 
 /**
