@@ -182,6 +182,25 @@ describe('on a full disk, a deleted counters.json', () => {
     await sim.pass(100);
     expect(await countersIn(killed(sim))).toBe(COUNTERS);
   });
+
+  test('is written by one snapshot at a time, even if two repairs have waited for the same failing snapshot', async () => {
+    const sim = await restarted();
+    await sim.run(sim.add('other'));
+    sim.files.fail(`sync ${SNAPSHOT}.tmp`, new DiskError('ENOSPC'));
+    const release = sim.files.hold(`sync ${SNAPSHOT}.tmp`);
+    await sim.pass(HOUR_MS);
+    sim.files.delete(SNAPSHOT);
+    for (const _ of range(0, 2)) {
+      await fill(sim);
+      sim.files.leaveFree(5e6);
+      await sim.pass(2100);
+    }
+    const open = vi.spyOn(sim.files, 'open');
+    release();
+    await sim.pass(100);
+    const begun = open.mock.calls.filter(([name]) => name === `${SNAPSHOT}.tmp`);
+    expect([begun.length, await countersIn(killed(sim))]).toEqual([1, COUNTERS]);
+  });
 });
 
 describe('while the log begins with segment 1,', () => {
