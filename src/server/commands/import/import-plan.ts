@@ -29,8 +29,8 @@ export interface SourceOptions {
   readonly update: boolean;
   /** Whether to import a JSON export even if the server already has some of its totals. */
   readonly force: boolean;
-  /** Whether the keys are made from paths, as docs/views.js makes them. */
-  readonly paths: boolean;
+  /** The value of `--prefix`, which the keys of the counts already include. */
+  readonly prefix: string;
 }
 
 export interface Plan {
@@ -119,7 +119,7 @@ export async function planImport(file: Counts, list: List, options: SourceOption
   const overcountWarnings = [
     ...totalWarning(file, comparison),
     ...checkSource(file, keys.length, comparison, own, options),
-    ...(options.paths ? comparison.countedViews.warnings() : []),
+    ...comparison.countedViews.warnings(file, options.prefix),
   ];
   const [same, larger] = [own?.same ?? 0, own?.shrunk ?? 0];
   const warnings = [

@@ -32,7 +32,7 @@ class Server {
       yield counters.filter(({ key }) => key.startsWith(prefix));
     }
     try {
-      const all = { source: undefined, update: false, force: false, paths: false, ...options };
+      const all = { source: undefined, update: false, force: false, prefix: '', ...options };
       const counts = countsOf(file, all);
       const { changes, totalName, overcountWarnings, warnings } = await planImport(counts, list, all);
       this.warnings = [...counts.overcountWarnings, ...overcountWarnings];
@@ -140,6 +140,8 @@ describe('an import into views that a server has counted', () => {
     ['several servers have counted them', { 'node-1~k3f9qz': 10, 'etcd~m2x8pa': 15, 'node-2~1': 5 }],
     ['the counter has a start value too', { 'node-1': 30, 'old-counter~start': 500 }],
     ['the name of the server only contains "start"', { 'restart~k3f9qz': 20, start: 10 }],
+    ['a name only contains "~start" or "~renamed"', { 'a~started': 20, 'b~renamed~1': 10 }],
+    ['it has no --paths', { 'node-1': 30 }, { paths: false }, 'views/tea/'],
     ['its prefix ends in a slash', { 'node-1': 30 }, { prefix: 'views/' }],
     ['its prefix is below views/', { 'node-1': 30 }, { prefix: 'views/blog' }, 'views/blog/tea'],
   ])('the import warns, and shows the views of the servers, if %s', async (_, totals, options, key) => {
@@ -158,9 +160,22 @@ describe('an import into views that a server has counted', () => {
     ['the file does not have that counter', { 'node-1': 30 }, {}, 'views/ink'],
     ['the prefix is another one', { 'node-1': 30 }, { prefix: 'likes' }, 'likes/tea'],
     ['the prefix only begins like views/', { 'node-1': 30 }, { prefix: 'views2' }, 'views2/tea'],
-    ['it has no --paths', { 'node-1': 30 }, { paths: false }, 'views/tea/'],
   ])('the import does not warn if %s', async (_, totals, options, key) => {
     expect(await warningsOn(totals, options, key)).toEqual([]);
+  });
+
+  test.each<[string, boolean, string, object?]>([
+    ['slugs with --prefix', true, 'slug,views\ntea,130\n', { prefix: 'views/' }],
+    ['whole keys in CSV', true, 'page,views\nviews/tea,130\n'],
+    ['whole keys in JSON', true, '{"views/tea": 130}'],
+    ['an export with --prefix', true, 'key,value\ntea,130\n', { prefix: 'views/' }],
+    ['an export with --prefix and --paths', true, 'key,value\n/tea/,130\n', { prefix: 'views', paths: true }],
+    ['a CSV export that keeps its keys', false, 'key,value\nviews/tea,130\n'],
+    ['a JSON export that keeps its keys', false, '{"views/tea": {"node-2~k3f9qz": 130}}'],
+  ])('whether an import of %s warns: %s', async (_, warns, file, options) => {
+    const server = new Server({ 'views/tea': { 'node-1': 30 } });
+    expect(await server.import(file, { source: 'other', ...options })).toBe('');
+    expect(server.warnings.map((text) => text.includes('30 of "views/tea"'))).toEqual(warns ? [true] : []);
   });
 
   test('the warning shows the counter with the most views, offers both remedies, and says what may be confirmed', async () => {
