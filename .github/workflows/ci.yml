@@ -75,7 +75,7 @@ jobs:
         with:
           node-version: 24
           cache: npm
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-server etcd-client caddy haproxy nginx prometheus strace
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-server etcd-client caddy haproxy nginx prometheus strace zsh
       # The tests of syncing would be skipped if strace were not allowed to trace.
       - run: strace -o /dev/null true
       - run: npm ci && npm run test:${{ matrix.suite }}

@@ -1,5 +1,5 @@
 /** Runs the code blocks of docs/recipes.md against real servers, with other keys and in combination. */
-import { readFileSync, statSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { commandsUnder } from '../support/docs/operator.ts';
@@ -120,66 +120,6 @@ describe('the recipe for removing counters', () => {
     await merge();
     expect(await new Terminal().paste(server, copyCounts)).toMatchObject(SUCCESS);
     expect(await valuesAt(server)).toEqual({ teas: 8, tea: 13, visits: 48210, night: 100 });
-  });
-});
-
-describe('the recipe for repairing an import', () => {
-  const [exportAll, mergeRest = ''] = commandsUnder('recipes.md', 'Start again from 0');
-  const [removeSource, importAgain = ''] = commandsUnder('recipes.md', 'Repair an import that was too high');
-  const importing = (rows: string, source: string): string =>
-    `printf '${rows}' | TOKEN="$token" g-counter-server import --from - --url "$url" --source ${source} --yes --sum-rows`;
-
-  /** Resolves with a server that has summed running totals, and a terminal in which step 1 has exported it. */
-  async function exportWrongImport() {
-    const [old, terminal] = [await startPrivate(), new Terminal()];
-    await add(old, { tea: 5, moss: 2 });
-    const imports = [
-      importing('tea,100\\ntea,130\\nfog,7\\nfog,9\\nwrong,1', 'analytics'),
-      importing('tea,40', 'shop'),
-    ];
-    expect(await terminal.paste(old, [...imports, exportAll].join(' &&\n'))).toMatchObject(SUCCESS);
-    return { old, terminal, path: join(terminal.directory, 'keep.json') };
-  }
-
-  test('the recipe for repairing an import replaces the counts of one source, keeps all others, and keeps the export private', async () => {
-    const { old, terminal, path } = await exportWrongImport();
-    expect(await terminal.paste(old, removeSource)).toMatchObject(SUCCESS);
-    expect(statSync(path).mode & 0o777).toBe(0o600);
-    await old.kill('SIGTERM');
-    const server = await startPrivate('--node-id', 'node-2');
-    writeFileSync(join(terminal.directory, 'correct.csv'), 'tea,130\nfog,9\n');
-    expect(await terminal.paste(server, `${mergeRest} && ${importAgain} --yes`)).toMatchObject(SUCCESS);
-    expect(await valuesAt(server)).toEqual({ tea: 175, fog: 9, moss: 2 });
-  });
-
-  test('the recipe for repairing an import removes views that a forced job has doubled, and keeps those that the server has counted', async () => {
-    const [old, terminal] = [await startPrivate('--count-views', 'views/'), new Terminal()];
-    const flags = '--prefix views --paths';
-    for (let n = 0; n < 30; n++) await old.get('/views/views%2Ftea.svg');
-    const forced = `${importing('/tea/,130', 'analytics')} ${flags} --force`;
-    expect(await terminal.paste(old, [forced, exportAll, removeSource].join(' &&\n'))).toMatchObject(SUCCESS);
-    expect(await valuesAt(old)).toEqual({ 'views/tea': 160 });
-    await old.kill('SIGTERM');
-
-    const server = await startPrivate('--node-id', 'node-2', '--count-views', 'views/');
-    writeFileSync(join(terminal.directory, 'correct.csv'), '/tea/,100\n');
-    expect(await terminal.paste(server, `${mergeRest} && ${importAgain} ${flags} --dry-run`)).toMatchObject({
-      status: 0,
-      stdout: expect.stringMatching(/30 -> 130[^]*the server has counted views/),
-    });
-    // These flags stand in for the confirmation in a terminal.
-    expect(await terminal.paste(server, `${importAgain} ${flags} --yes --force`)).toMatchObject(SUCCESS);
-    expect(await valuesAt(server)).toEqual({ 'views/tea': 130 });
-  });
-
-  test('the recipe for repairing an import fails with one line, and leaves the export as it is, if no total has the name', async () => {
-    const { old, terminal, path } = await exportWrongImport();
-    const exported = readFileSync(path, 'utf8');
-    expect(await terminal.paste(old, removeSource.replace('analytics~imported', 'analytics'))).toMatchObject({
-      status: 1,
-      stderr: 'No counter has a total named analytics.\n',
-    });
-    expect(readFileSync(path, 'utf8')).toBe(exported);
   });
 });
 

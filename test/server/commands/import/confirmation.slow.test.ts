@@ -1,8 +1,8 @@
 /** Tests that `import --url` writes only after a confirmation, with a real server and a real terminal. */
-import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { hasTerminal, terminalSuffix } from '../../../support/docs/terminal.ts';
 import { type Exit, Program, run, temporaryDirectory } from '../../../support/process/program.ts';
 import { startServer } from '../../../support/process/server-process.ts';
 import { addressOf } from '../../../support/process/servers.ts';
@@ -169,9 +169,6 @@ describe('import of several rows for a key in a script', () => {
     expect(stdout).not.toContain('--sum-rows');
   });
 });
-
-const hasTerminal = spawnSync('script', ['-qec', 'true', '/dev/null']).status === 0;
-const terminalSuffix = hasTerminal ? '' : ' (skipped: script of util-linux is not installed)';
 
 describe.skipIf(!hasTerminal)(`import in a terminal${terminalSuffix}`, () => {
   test.each([
