@@ -571,7 +571,7 @@ start() {
   for service in $servers; do
     wait_for_server "$service"
   done
-  # A snapshot from before a change of the prefix in STORE gives healthy servers without any counter.
+  # A snapshot from before a change of the prefix in STORE gives healthy servers without its counters.
   echo "All containers are running. Number of counters: $counter_count"
   echo 'Read a counter that you know.'
 }

@@ -63,7 +63,8 @@ test.each([
     ...[...text.matchAll(/^ {2,}([A-Z_]+): /gm)].map(([, name = '']) => name),
   ].filter(
     (name) =>
-      !['NODE_IMAGE', 'NODE_OPTIONS'].includes(name) && !(file.includes('etcd') && name.startsWith('ETCD_')),
+      !['NODE_IMAGE', 'NODE_OPTIONS', 'OPTIONS'].includes(name) &&
+      !(file.includes('etcd') && name.startsWith('ETCD_')),
   );
   const { said } = run('bin/g-counter-server', ['--help']);
   const flags = [...said.matchAll(/--([a-z-]+)/g)].map(([, flag = '']) =>
@@ -91,6 +92,21 @@ describe.skipIf(!has('promtool'))(`promtool${skipped('promtool')}`, () => {
       status: 0,
     });
   });
+});
+
+test('the systemd unit gives each variable in its command a default, without which systemd warns at every start', () => {
+  const unit = readFileSync('deploy/g-counter-server.service', 'utf8');
+  const used = unit.match(/(?<=^ExecStart=.*\$)\w+/gm);
+  expect(used).toEqual(['OPTIONS']);
+  expect(unit.match(/(?<=^Environment=)\w+/gm)).toEqual(expect.arrayContaining(used ?? []));
+});
+
+test('the systemd unit restarts a server whose token file does not exist yet', () => {
+  const { status } = run('bin/g-counter-server', ['--token-file', join(temporaryDirectory(), 'late')]);
+  const unit = readFileSync('deploy/g-counter-server.service', 'utf8');
+  expect(status).not.toBe(0);
+  expect(unit).toMatch(/^Restart=always$/m);
+  expect(unit).not.toMatch(new RegExp(`^RestartPreventExitStatus=.*\\b${status}\\b`, 'm'));
 });
 
 test('the systemd unit allows AF_NETLINK, which the server needs to list its networks and send beacons', () => {
