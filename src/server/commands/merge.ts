@@ -81,16 +81,19 @@ async function textIn(path: string): Promise<string> {
   throw new Error(`is larger than ${mib} MiB: export it in parts with --prefix, and merge each part`);
 }
 
+type Export = Readonly<Record<string, Readonly<Record<string, number>>>>;
+
 /** Checks a whole export. Throws a DecodeError whose message is meant to follow the name of the file. */
 function exportIn(text: string): { count: number; counters: Iterable<CounterParts> } {
   const json = objectIn(text);
   const keys = Object.keys(json);
-  for (const key of keys) partsOf(key, json[key]);
-  // The parts are built again when they are sent, because keeping them all would double the memory.
-  function* counters(): Generator<CounterParts, void, void> {
-    for (const key of keys) yield partsOf(key, json[key]);
-  }
-  return { count: keys.length, counters: counters() };
+  checkCounters(json, keys);
+  return { count: keys.length, counters: countersOf(json, keys) };
+}
+
+/** Builds each map only when it is sent, because keeping them all would double the memory. */
+function* countersOf(json: Export, keys: readonly string[]): Generator<CounterParts, void, void> {
+  for (const key of keys) yield [key, new Map(Object.entries(json[key] ?? {}))];
 }
 
 function objectIn(text: string): Readonly<Record<string, unknown>> {
@@ -104,17 +107,25 @@ function objectIn(text: string): Readonly<Record<string, unknown>> {
   throw new DecodeError('is not a JSON object');
 }
 
-function partsOf(key: string, totals: unknown): CounterParts {
-  const refuse = (fault: string): DecodeError => new DecodeError(`has a counter ${shown(key)} ${fault}`);
-  const keyFault = nameFault(key);
-  if (keyFault !== undefined) throw refuse(`whose key ${keyFault}`);
-  if (!isObject(totals)) throw refuse('without an object of totals');
-  const parts = new Map<string, number>();
-  for (const [name, total] of Object.entries(totals)) {
-    const fault = name === LOWER_BOUND ? undefined : nameFault(name);
-    if (fault !== undefined) throw refuse(`with a total whose name ${fault}`);
-    if (!isTotal(total)) throw refuse(`whose total ${shown(name)} is not a whole number from 0 to 2^53 - 1`);
-    parts.set(name, total);
+function checkCounters(
+  json: Readonly<Record<string, unknown>>,
+  keys: readonly string[],
+): asserts json is Export {
+  for (const key of keys) {
+    const fault = faultOf(key, json[key]);
+    if (fault !== undefined) throw new DecodeError(`has a counter ${shown(key)} ${fault}`);
   }
-  return [key, parts];
+}
+
+/** Returns what is wrong with a counter, in words that follow its key, or undefined if the counter is valid. */
+function faultOf(key: string, totals: unknown): string | undefined {
+  const keyFault = nameFault(key);
+  if (keyFault !== undefined) return `whose key ${keyFault}`;
+  if (!isObject(totals)) return 'without an object of totals';
+  for (const name of Object.keys(totals)) {
+    const fault = name === LOWER_BOUND ? undefined : nameFault(name);
+    if (fault !== undefined) return `with a total whose name ${fault}`;
+    if (!isTotal(totals[name])) return `whose total ${shown(name)} is not a whole number from 0 to 2^53 - 1`;
+  }
+  return undefined;
 }

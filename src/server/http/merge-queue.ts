@@ -70,6 +70,13 @@ export class MergeQueue {
     };
   }
 
+  /** Encodes as many further counters as a request has, which saves `next` that work. */
+  encodeAfter({ keys }: MergeRequest): void {
+    for (let index = keys.length; index < 2 * keys.length; index++) {
+      if (this.#entryAt(index) === undefined) return;
+    }
+  }
+
   accepted({ keys }: MergeRequest): void {
     this.#waiting.splice(0, keys.length);
   }

@@ -129,7 +129,9 @@ export class RemoteServer {
     for (let request = queue.next(); request !== undefined; request = queue.next()) {
       const { path, body, keys, isBatch } = request;
       try {
-        await this.#ask<unknown>(path, body, isBatch ? Merged : MergedOne);
+        const answer = this.#ask<unknown>(path, body, isBatch ? Merged : MergedOne);
+        // The pause lets the request leave first, so that the next one is encoded while the server works.
+        await Promise.all([answer, pause(this.#options.clock, 0).then(() => queue.encodeAfter(request))]);
       } catch (error) {
         if (!(error instanceof Refused)) throw error;
         if (keys.length === 1)
