@@ -187,7 +187,7 @@ for (const shell of ['sh', 'bash', 'zsh']) {
         await terminal.pasteAndConfirm(empty, IMPORT, { ...VIEWS.variables, paths: 'true' }),
       ).toMatchObject({
         status: 1,
-        stdout: expect.stringContaining('Set paths to yes or no'),
+        stdout: expect.stringContaining('paths: set it to yes or no'),
       });
       expect([readFileSync(kept, 'utf8'), await valuesAt(empty)]).toEqual([exported, {}]);
     });

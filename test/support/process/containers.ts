@@ -100,7 +100,7 @@ export function ensureImage(
 
 /** The programs that the Dockerfile and the manual's procedures run in the image. */
 const BASE_PROGRAMS =
-  'cat chmod chown cp find grep gzip head ls mkdir mktemp mv node rm rmdir sh sync tar touch tr'.split(' ');
+  'cat chmod chown cp find grep gzip head ls mkdir mktemp mv node rm rmdir sh sync tar touch'.split(' ');
 
 /** Creates the base image from this machine's programs, unless it exists. */
 export const ensureBase = (): (() => void) => ensureImage(BASE, BASE_PROGRAMS);
