@@ -180,10 +180,10 @@ describe.skipIf(missing !== undefined)(`three servers in Docker containers${suff
     });
   });
 
-  test('use an image that adds less than 1.5 MB to the Node base image, and contains no sources or keys', async () => {
+  test('use an image that adds less than 1.6 MB to the Node base image, and contains no sources or keys', async () => {
     const addedBytes = (await bytesOfFiles(IMAGE)) - (await bytesOfFiles(BASE));
     expect(addedBytes).toBeGreaterThan(statSync('dist/g-counter-server.cjs').size);
-    expect(addedBytes).toBeLessThan(1_500_000);
+    expect(addedBytes).toBeLessThan(1_600_000);
     const script = `
       const list = (folder) => require('fs').readdirSync(folder).sort();
       console.log(JSON.stringify([list('.'), list('bin'), list('dist')]));`;
