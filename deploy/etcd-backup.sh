@@ -470,9 +470,9 @@ refuse_unmerged_export() {
     fail "$export_file exists, and may have counts that etcd lacks" "$(choices_for_export 'To go on')" "$1"
 }
 
-# Fails unless the image has the command `merge`. A running container proves nothing, because Compose replaces it with
-# one of the image. The command refuses empty input with status 1, whereas an image from before 7.0.0 refuses the command
-# line with status 2. `merge --help` succeeds in both.
+# Fails unless the image has the command `merge`. The running containers do not matter, because Compose creates the
+# server again from the image before a merge. The command refuses empty input with status 1, whereas an image from before
+# 7.0.0 refuses the command line with status 2. `merge --help` is no test, because it succeeds in old images too.
 require_merge_command() {
   probe_status=0
   run_container --rm --network none --entrypoint node "$server_image" \

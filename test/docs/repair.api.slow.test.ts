@@ -82,8 +82,9 @@ async function repair(each: Case, shell?: string, removals = [each.variables]) {
   await old.kill('SIGTERM');
   const server = await startPrivate('--node-id', 'node-2', '--count-views', 'views/');
   expect(await terminal.paste(server, MERGE)).toMatchObject(SUCCESS);
-  expect(await terminal.pasteAndConfirm(server, IMPORT, each.variables)).toMatchObject(SUCCESS);
-  return { server, terminal };
+  const imported = await terminal.pasteAndConfirm(server, IMPORT, each.variables);
+  expect(imported).toMatchObject(SUCCESS);
+  return { server, terminal, preview: imported.stdout };
 }
 
 describe.skipIf(!hasTerminal)(`the repair of an import${terminalSuffix}`, () => {
@@ -142,6 +143,10 @@ describe.skipIf(!hasTerminal)(`the repair of an import${terminalSuffix}`, () => 
     ],
   ])('gives the exact counts for %s', async (_, each) => {
     expect(await valuesAt((await repair(each)).server)).toEqual(each.repaired);
+  });
+
+  test('shows the new value, and warns of the views that the server has counted, before it asks', async () => {
+    expect((await repair(VIEWS)).preview).toMatch(/40 -> 140[^]*the server has counted views[^]*\[y\/N\]/);
   });
 
   test('also corrects the copy that a rename has made under another prefix', async () => {
