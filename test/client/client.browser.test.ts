@@ -5,7 +5,13 @@
 import { build } from 'esbuild';
 import type { Browser, Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { chromiumSuffix, hasChromium, launchChromium, servePages } from '../support/http/chromium.ts';
+import {
+  chromiumSuffix,
+  hasChromium,
+  launchChromium,
+  servePages,
+  traverse,
+} from '../support/http/chromium.ts';
 import { ClientSite } from './client-site.ts';
 import { type Outside, TOKEN } from '../support/process/outside.ts';
 import { testScenarios } from './run-scenarios.ts';
@@ -61,7 +67,16 @@ describe.skipIf(!hasChromium)(`the client in a browser page${chromiumSuffix}`, (
     return page;
   }
 
-  const other = (): string => `${origin}/other`;
+  /**
+   * Runs a script, and leaves the page in the same task in which the script ends. A click starts the script, because
+   * `page.evaluate` can reject if its own script leaves the page.
+   */
+  async function leaveAfter(page: Page, script: string): Promise<void> {
+    const listener = `async () => { ${script}; location.href = '/other'; }`;
+    await page.evaluate(`addEventListener('click', ${listener}, { once: true })`);
+    await page.mouse.click(10, 10);
+    await page.waitForURL(`${origin}/other`);
+  }
 
   test.each([
     ['has sent no increment before', ''],
@@ -71,10 +86,7 @@ describe.skipIf(!hasChromium)(`the client in a browser page${chromiumSuffix}`, (
     async (name, before) => {
       const page = await openClient();
       const key = `left, ${name}`;
-      await page.evaluate(
-        `(async () => { ${before} client.increment('${key}', 3); location.href = '/other'; })()`,
-      );
-      await page.waitForURL(other());
+      await leaveAfter(page, `${before} client.increment('${key}', 3)`);
       await expect(site.shows([[key, 3]])).resolves.toBeUndefined();
       await page.close();
     },
@@ -85,9 +97,7 @@ describe.skipIf(!hasChromium)(`the client in a browser page${chromiumSuffix}`, (
     async (event) => {
       const page = await openClient();
       const key = `at ${event}`;
-      await page.evaluate(`addEventListener('${event}', () => void client.increment('${key}', 3))`);
-      await page.evaluate("location.href = '/other'");
-      await page.waitForURL(other());
+      await leaveAfter(page, `addEventListener('${event}', () => void client.increment('${key}', 3))`);
       await expect(site.shows([[key, 3]])).resolves.toBeUndefined();
       await page.close();
     },
@@ -97,12 +107,9 @@ describe.skipIf(!hasChromium)(`the client in a browser page${chromiumSuffix}`, (
     const page = await openClient();
     await page.evaluate("client.increment('kept')");
     const killed = site.kill();
-    await page.evaluate("globalThis.outcome = client.increment('kept', 2); location.href = '/other';");
-    await page.waitForURL(other());
+    await leaveAfter(page, "globalThis.outcome = client.increment('kept', 2)");
     await killed;
-    await page.evaluate('history.back()');
-    // A page that is restored from the back/forward cache does not fire `load`.
-    await page.waitForURL(`${origin}/`, { waitUntil: 'commit' });
+    await traverse(page, 'goBack');
     expect(await page.evaluate('outcome')).toBe(3);
     await site.shows([['kept', 3]]);
     await page.close();

@@ -12,6 +12,7 @@ import {
   launchChromium,
   openUnattended,
   servePages,
+  traverse,
 } from '../support/http/chromium.ts';
 import { temporaryDirectory } from '../support/process/program.ts';
 import { type ServerProcess, startServer } from '../support/process/server-process.ts';
@@ -175,10 +176,10 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
     const counted = (views: readonly number[]): Promise<unknown> =>
       eventually(async () => expect([await viewsOf('/cached'), await viewsOf('/next')]).toEqual(views));
     await counted([1, 1]);
-    await page.evaluate('history.back()');
+    await traverse(page, 'goBack');
     await counted([2, 1]);
     await eventually(async () => expect(await page.evaluate('document.title')).toBe('restored'));
-    await page.evaluate('history.forward()');
+    await traverse(page, 'goForward');
     await counted([2, 2]);
     await page.close();
   });
@@ -186,8 +187,7 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
   test('counts Back and Forward in a browser without the back/forward cache', async () => {
     // The flag has a value, because `launchChromium` removes the bare flag from Playwright's defaults and from ours.
     const page = await (await launchChromium('--disable-back-forward-cache=yes')).newPage();
-    const step = async (navigation: string, views: readonly number[]): Promise<void> => {
-      await page.evaluate(navigation);
+    const counts = async (views: readonly number[]): Promise<void> => {
       await eventually(async () => {
         const counted = ['/uncached', '/uncached-next', '/uncached-pushed'].map(viewsOf);
         expect(await Promise.all(counted)).toEqual(views);
@@ -195,14 +195,20 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
       await page.waitForLoadState();
     };
     await page.goto(`${site}/uncached`);
-    await step(`document.querySelector('a').click()`, [1, 1, 0]);
+    await page.locator('a').click();
+    await page.waitForURL(`${site}/uncached-next`);
+    await counts([1, 1, 0]);
     for (const times of [2, 3]) {
-      await step('history.back()', [times, times - 1, 0]);
-      await step('history.forward()', [times, times, 0]);
+      await traverse(page, 'goBack');
+      await counts([times, times - 1, 0]);
+      await traverse(page, 'goForward');
+      await counts([times, times, 0]);
     }
-    await step('history.back()', [4, 3, 0]);
+    await traverse(page, 'goBack');
+    await counts([4, 3, 0]);
     expect(await page.evaluate(`performance.getEntriesByType('navigation')[0].type`)).toBe('back_forward');
-    await step(`push('/uncached-pushed')`, [4, 3, 1]);
+    await page.evaluate(`push('/uncached-pushed')`);
+    await counts([4, 3, 1]);
   });
 
   test('requests the plain URL for an ordinary first view, so that a service worker caches no image for each visit', async () => {

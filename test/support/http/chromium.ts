@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { createServer } from 'node:http';
 import { extname, resolve } from 'node:path';
-import { type Browser, chromium } from 'playwright-core';
+import { type Browser, chromium, type Page } from 'playwright-core';
 import { atEnd, Program, temporaryDirectory } from '../process/program.ts';
 import { listen, portOf } from './proxy.ts';
 
@@ -46,6 +46,17 @@ export function openUnattended(url: string): Program {
     `--user-data-dir=${temporaryDirectory()}`,
   ];
   return new Program('chromium', [...flags, url], { isGroup: true });
+}
+
+/**
+ * Goes back or forward in the history, and resolves when Playwright has seen the new document. It does not wait for
+ * `load`, because a page that is restored from the back/forward cache does not fire that event.
+ *
+ * Do not leave a document with `page.evaluate`. On a busy machine, the document can be gone before Playwright has the
+ * result of the script, and `evaluate` then rejects with "Execution context was destroyed".
+ */
+export async function traverse(page: Page, direction: 'goBack' | 'goForward'): Promise<void> {
+  await page[direction]({ waitUntil: 'commit' });
 }
 
 const TYPES: Readonly<Record<string, string>> = { '.css': 'text/css', '.js': 'text/javascript' };
