@@ -68,8 +68,9 @@ describe.skipIf(!hasChromium)(`the client in a browser page${chromiumSuffix}`, (
   }
 
   /**
-   * Runs a script, and leaves the page in the same task in which the script ends. A click starts the script, because
-   * `page.evaluate` can reject if its own script leaves the page.
+   * Runs `script` and then navigates to `/other` in the same task, so that an increment at the end of `script` is still
+   * queued when the navigation starts. The script runs in a click listener, because `page.evaluate` can reject if its
+   * script navigates away (see `traverse`).
    */
   async function leaveAfter(page: Page, script: string): Promise<void> {
     const listener = `async () => { ${script}; location.href = '/other'; }`;

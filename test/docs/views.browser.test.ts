@@ -173,21 +173,21 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
     const { page } = await visit('/cached');
     await page.locator('a').click();
     await page.waitForURL(`${site}/next`);
-    const counted = (views: readonly number[]): Promise<unknown> =>
+    const expectViews = (views: readonly number[]): Promise<unknown> =>
       eventually(async () => expect([await viewsOf('/cached'), await viewsOf('/next')]).toEqual(views));
-    await counted([1, 1]);
+    await expectViews([1, 1]);
     await traverse(page, 'goBack');
-    await counted([2, 1]);
+    await expectViews([2, 1]);
     await eventually(async () => expect(await page.evaluate('document.title')).toBe('restored'));
     await traverse(page, 'goForward');
-    await counted([2, 2]);
+    await expectViews([2, 2]);
     await page.close();
   });
 
   test('counts Back and Forward in a browser without the back/forward cache', async () => {
     // The flag has a value, because `launchChromium` removes the bare flag from Playwright's defaults and from ours.
     const page = await (await launchChromium('--disable-back-forward-cache=yes')).newPage();
-    const counts = async (views: readonly number[]): Promise<void> => {
+    const expectViews = async (views: readonly number[]): Promise<void> => {
       await eventually(async () => {
         const counted = ['/uncached', '/uncached-next', '/uncached-pushed'].map(viewsOf);
         expect(await Promise.all(counted)).toEqual(views);
@@ -197,18 +197,18 @@ describe.skipIf(!hasChromium)(`the script that counts views${chromiumSuffix}`, (
     await page.goto(`${site}/uncached`);
     await page.locator('a').click();
     await page.waitForURL(`${site}/uncached-next`);
-    await counts([1, 1, 0]);
+    await expectViews([1, 1, 0]);
     for (const times of [2, 3]) {
       await traverse(page, 'goBack');
-      await counts([times, times - 1, 0]);
+      await expectViews([times, times - 1, 0]);
       await traverse(page, 'goForward');
-      await counts([times, times, 0]);
+      await expectViews([times, times, 0]);
     }
     await traverse(page, 'goBack');
-    await counts([4, 3, 0]);
+    await expectViews([4, 3, 0]);
     expect(await page.evaluate(`performance.getEntriesByType('navigation')[0].type`)).toBe('back_forward');
     await page.evaluate(`push('/uncached-pushed')`);
-    await counts([4, 3, 1]);
+    await expectViews([4, 3, 1]);
   });
 
   test('requests the plain URL for an ordinary first view, so that a service worker caches no image for each visit', async () => {

@@ -49,11 +49,12 @@ export function openUnattended(url: string): Program {
 }
 
 /**
- * Goes back or forward in the history, and resolves when Playwright has seen the new document. It does not wait for
+ * Goes back or forward in the history, and resolves when the navigation has committed. It does not wait for
  * `load`, because a page that is restored from the back/forward cache does not fire that event.
  *
- * Do not leave a document with `page.evaluate`. On a busy machine, the document can be gone before Playwright has the
- * result of the script, and `evaluate` then rejects with "Execution context was destroyed".
+ * Use this function instead of `page.evaluate('history.back()')`. A script in `page.evaluate` must not navigate to
+ * another document: on a busy machine, the document can be gone before Playwright has the result of the script, and
+ * `evaluate` then rejects with "Execution context was destroyed".
  */
 export async function traverse(page: Page, direction: 'goBack' | 'goForward'): Promise<void> {
   await page[direction]({ waitUntil: 'commit' });
